@@ -5,7 +5,7 @@ use storage::Batch;
 use wire::Reply;
 
 use crate::error::{Outcome, Stop, settle};
-use crate::{Context, Result, counters, expiry, generic, scan, strings};
+use crate::{Context, Result, Version, counters, expiry, generic, scan, strings};
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with the command's name, and their number is already
 /// checked.
@@ -32,7 +32,15 @@ pub(crate) struct Spec {
     /// Position of the first key among the arguments, position of the last key, and distance between two keys, as in Redis' COMMAND. A negative
     /// position is counted from the end. All three are 0 if the command has no keys.
     pub(crate) keys: (i8, i8, i8),
+    /// The first version that has this command.
+    since: Version,
     run: Run,
+}
+
+impl Spec {
+    const fn since(self, since: Version) -> Self {
+        Self { since, ..self }
+    }
 }
 
 /// Maximum length of a command's name, in bytes. A name must fit into a `u128`, because names are compared as integers.
@@ -49,6 +57,7 @@ const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Sp
         arity,
         flow: CommandKind::Read,
         keys,
+        since: Version::V0_1,
         run,
     }
 }
@@ -188,6 +197,9 @@ impl<'a> Command<'a> {
     }
 
     pub(crate) fn run(&self, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+        if context.version < self.spec.since {
+            return Ok(self.spec.since.needed_for(self.spec.name));
+        }
         settle((self.spec.run)(self.args, context, batch))
     }
 }

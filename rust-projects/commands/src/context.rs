@@ -2,15 +2,17 @@
 
 use storage::{Limits, Reader};
 
-use crate::ScanCursors;
 use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
 use crate::keyspace;
+use crate::{ScanCursors, Version};
 
 /// The input for the execution of a command: the data, the time, and the limits.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     /// The stored data, including the effects of all earlier commands.
     pub reader: &'a dyn Reader,
+    /// The version whose commands and storage format may be used.
+    pub version: Version,
     /// The current time in milliseconds since 1970. Must not decrease from one command to the next.
     pub now_ms: u64,
     /// Limits of the engine to which the changes are written. A command with a longer key or value gets an error reply.

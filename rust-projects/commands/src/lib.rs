@@ -42,6 +42,7 @@ pub mod plain;
 mod scan;
 mod session;
 mod strings;
+mod version;
 mod watch;
 
 pub use command::{Command, CommandKind};
@@ -50,6 +51,7 @@ pub use error::{Error, Result};
 pub use overlay::Overlay;
 pub use scan::ScanCursors;
 pub use session::{Admitted, Decision, ServerInfo, Session, SessionContext};
+pub use version::Version;
 pub use watch::WatchTable;
 
 use storage::Batch;

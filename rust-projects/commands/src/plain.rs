@@ -187,6 +187,7 @@ mod tests {
             let args = args(words);
             let context = Context {
                 reader: &engine,
+                version: crate::Version::LATEST,
                 now_ms: 0,
                 limits: engine.limits(),
                 max_reply_bytes: usize::MAX,

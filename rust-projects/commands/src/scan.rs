@@ -284,6 +284,7 @@ mod tests {
         let execute = |words: Vec<Bytes>| {
             let context = Context {
                 reader: &engine,
+                version: crate::Version::LATEST,
                 now_ms: 0,
                 limits: engine.limits(),
                 max_reply_bytes: usize::MAX,

@@ -99,6 +99,7 @@ impl Client {
         let mut env = SessionContext {
             context: Context {
                 reader: &self.reader,
+                version: commands::Version::LATEST,
                 now_ms: 0,
                 limits: Limits::default(),
                 max_reply_bytes: self.max_reply_bytes,

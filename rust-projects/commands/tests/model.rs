@@ -312,6 +312,7 @@ fn decide(reader: &dyn Reader, now_ms: u64, words: &[String]) -> (Reply, Batch) 
     let args: Vec<Bytes> = words.iter().map(|word| Bytes::from(word.clone())).collect();
     let context = Context {
         reader,
+        version: commands::Version::LATEST,
         now_ms,
         limits: Limits::default(),
         max_reply_bytes: usize::MAX,

@@ -45,6 +45,7 @@ fn handle(
     let mut env = SessionContext {
         context: Context {
             reader,
+            version: commands::Version::LATEST,
             now_ms: 0,
             limits: Limits::default(),
             max_reply_bytes: usize::MAX,

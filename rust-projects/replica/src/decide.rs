@@ -12,7 +12,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use commands::{Command, Context, Overlay, ScanCursors};
+use commands::{Command, Context, Overlay, ScanCursors, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
 
@@ -51,9 +51,10 @@ impl Default for Bounds {
     }
 }
 
-/// The current time and the cursors of SCAN, which commands need besides the data.
+/// The cluster version, the current time and the cursors of SCAN, which commands need besides the data.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
+    pub(crate) version: Version,
     pub(crate) now_ms: u64,
     pub(crate) cursors: &'a ScanCursors,
 }
@@ -62,6 +63,7 @@ impl<'a> Moment<'a> {
     fn context(self, reader: &'a dyn Reader) -> Context<'a> {
         Context {
             reader,
+            version: self.version,
             now_ms: self.now_ms,
             // Use fixed limits, because those of the engines may differ between servers.
             limits: Limits::default(),

@@ -39,7 +39,7 @@
 //!   they are for.
 //! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
-//! - `registry` holds the members' addresses, and `announce` keeps them current.
+//! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
 //! - `orders` handles the commands of operators, and `stopping` a graceful stop.
 
 mod announce;
@@ -61,6 +61,7 @@ mod snapshot;
 mod staging;
 mod stopping;
 mod stream;
+mod upgrade;
 mod upkeep;
 
 pub use changes::{Changes, Lead};
@@ -77,3 +78,4 @@ pub use snapshot::{Restore, Snapshot};
 pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
 pub use stopping::Stop;
 pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
+pub use upgrade::version_byte;

@@ -13,7 +13,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
-use commands::{Overlay, ScanCursors, keyspace};
+use commands::{Overlay, ScanCursors, Version, keyspace};
 use raft::{Configuration, Entry, Index, LogId, NodeId, Payload, SnapshotMeta};
 use storage::{Batch, Direction, Durability, KeyRange, Op, Reader, Snapshots};
 use wire::Reply;
@@ -27,6 +27,7 @@ use crate::registry::Registry;
 use crate::sessions::Sessions;
 use crate::snapshot::Snapshot;
 use crate::stream::StreamError;
+use crate::upgrade::{decode_version, version_byte};
 
 /// A storage engine that can hold the replicated state. It accepts writes before they are durable, and offers snapshots for readers.
 pub trait StateEngine: Durability + Snapshots {}
@@ -35,8 +36,8 @@ impl<T: Durability + Snapshots> StateEngine for T {}
 
 /// The key under which the state machine stores its own values. No user's key begins with this byte.
 pub(crate) const OWN_KEY: &[u8] = b"m";
-/// Version of the encoding of log entries, of the state machine's own values and of snapshots. Servers with different versions cannot be members of
-/// the same cluster.
+/// Number of the basic encoding of log entries and snapshots. Servers with different numbers cannot be members of the same cluster. Additions to the
+/// encoding do not change this number: they depend on [`Machine::version`].
 pub const FORMAT: u8 = 3;
 
 /// Maximum number of milliseconds by which one log entry advances the time in the replicated state. Without this limit, a leader whose clock is far
@@ -101,6 +102,8 @@ pub(crate) struct Effects {
 /// The state machine's own values, in contrast to the users' data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MachineMetadata {
+    /// The cluster version.
+    version: Version,
     pub(crate) applied: LogId,
     /// The configuration at the last applied entry.
     pub(crate) configuration: Configuration,
@@ -174,6 +177,12 @@ impl Machine {
     #[must_use]
     pub fn applied(&self) -> LogId {
         self.own.applied
+    }
+
+    /// Returns the cluster version at the last applied entry. A server must not use log entries, messages or storage formats of a newer version.
+    #[must_use]
+    pub fn version(&self) -> Version {
+        self.own.version
     }
 
     /// Returns the members of the cluster at the last applied entry.
@@ -307,6 +316,7 @@ impl Machine {
                 }
                 self.own.noted = (index, self.own.hash);
             }
+            Body::Upgrade(version) => self.own.version = self.own.version.max(version),
             Body::Announce(node, member) => {
                 Arc::make_mut(&mut self.registry).announce(node, member, batch);
             }
@@ -362,6 +372,7 @@ impl Machine {
 
     fn moment(&self) -> Moment<'_> {
         Moment {
+            version: self.own.version,
             now_ms: self.own.time_ms,
             cursors: &self.cursors,
         }
@@ -401,7 +412,7 @@ impl MachineMetadata {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = vec![FORMAT];
+        let mut out = vec![version_byte(self.version)];
         for number in [
             self.applied.term,
             self.applied.index,
@@ -419,10 +430,8 @@ impl MachineMetadata {
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut decoder = Decoder(bytes);
-        if decoder.u8()? != FORMAT {
-            return Err(Malformed);
-        }
         let own = Self {
+            version: decode_version(decoder.u8()?)?,
             applied: LogId {
                 term: decoder.u64()?,
                 index: decoder.u64()?,

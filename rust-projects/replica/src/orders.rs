@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use commands::Version;
 use raft::{Configuration, Index, Input, LogId, NodeId, PeerProgress, Refused, Time};
 
 use crate::event::{Answer, Client};
@@ -50,6 +51,9 @@ pub enum MembershipError {
         /// The data format that the server uses.
         its: u8,
     },
+    /// The server's release is older than the cluster version.
+    #[error("node {0} runs a release that is older than the cluster version {1}; upgrade the node")]
+    TooOld(NodeId, Version),
     /// The server is not a member of the cluster.
     #[error("node {0} is not a member of the cluster; see `kvs-admin cluster status`")]
     NotAMember(NodeId),
@@ -164,6 +168,12 @@ impl Replica {
         let registry = self.machine.registry();
         if let Err(why) = registry.admits(node, &member) {
             self.decline(client, why);
+            return Ok(());
+        }
+        let required = self.required_version();
+        // The release is empty if an operator adds a server that has not started yet.
+        if !member.version.is_empty() && Version::of_release(&member.version) < required {
+            self.decline(client, MembershipError::TooOld(node, required));
             return Ok(());
         }
         let is_known = registry.get(node).is_some();

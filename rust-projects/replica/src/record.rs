@@ -3,6 +3,7 @@
 use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
+use commands::Version;
 use raft::{Index, NodeId};
 use storage::{Batch, KeyRange, Op};
 
@@ -10,6 +11,7 @@ use crate::changes::Changes;
 use crate::codec::{Decoder, Malformed, put_bytes, put_len};
 use crate::region::Epoch;
 use crate::registry::Member;
+use crate::upgrade::{decode_version, version_byte};
 
 /// The identity of a client's request. The log may contain the request several times, but it is applied only once.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,6 +56,8 @@ pub(crate) enum Body {
     Announce(NodeId, Member),
     /// Applies changes that a client computed from the leader's state.
     Changes(Changes),
+    /// Raises the cluster version.
+    Upgrade(Version),
 }
 
 const ADVANCE: u8 = 0;
@@ -61,6 +65,7 @@ const REQUEST: u8 = 1;
 const CHECK: u8 = 2;
 const ANNOUNCE: u8 = 3;
 const CHANGES: u8 = 4;
+const UPGRADE: u8 = 5;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -91,6 +96,7 @@ impl Record {
                 out.put_u8(CHANGES);
                 put_changes(&mut out, changes);
             }
+            Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
         }
         out.into()
     }
@@ -107,6 +113,7 @@ impl Record {
             },
             ANNOUNCE => Body::Announce(decoder.u64()?, Member::decode(&mut decoder)?),
             CHANGES => Body::Changes(changes(&mut decoder)?),
+            UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
             _ => return Err(Malformed),
         };
         decoder.end()?;
@@ -134,7 +141,7 @@ fn origin(decoder: &mut Decoder) -> Result<RequestId, Malformed> {
 pub fn origin_of(command: &Bytes) -> Option<RequestId> {
     match Record::decode(command).ok()?.body {
         Body::Request(origin, _) => Some(origin),
-        Body::Advance | Body::Check { .. } | Body::Announce(..) | Body::Changes(_) => None,
+        _ => None,
     }
 }
 
@@ -268,6 +275,7 @@ mod tests {
         let command = prop::collection::vec(argument, 0..4);
         prop_oneof![
             Just(Body::Advance),
+            Just(Body::Upgrade(Version::LATEST)),
             any::<[u64; 2]>().prop_map(|[at, noted]| Body::Check { at, noted }),
             (any::<u64>(), any::<u128>(), any::<u8>(), "[a-z]{0,9}").prop_map(
                 |(node, incarnation, format, text)| {

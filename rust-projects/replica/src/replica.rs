@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use commands::Version;
 use raft::{
     Configuration, Core, Entry, Envelope, HardState, Index, Input, LogId, Message, NodeId,
     Outgoing, Outputs, Refused, SnapshotMeta, Term, Time,
@@ -76,6 +77,8 @@ pub struct Replica {
     pub(crate) upkeep: Maintenance,
     pub(crate) orders: Vec<Pending>,
     pub(crate) announcement: Announcement,
+    /// The term in which this server last proposed a cluster version, and that version.
+    pub(crate) proposed_version: (Term, Version),
     /// Set when this server has begun to stop.
     pub(crate) stopping: Option<Stopping>,
     /// The list of members and their addresses that was last returned to the caller.
@@ -144,6 +147,7 @@ impl Replica {
             to_apply: Vec::new(),
             orders: Vec::new(),
             announcement: Announcement::new(now.time),
+            proposed_version: (0, Version::default()),
             stopping: None,
             told_registry,
             snapshot: None,
@@ -270,6 +274,7 @@ impl Replica {
             self.upkeep.leader_changed();
             self.announcement.try_again(self.now.time);
         }
+        self.raise_version()?;
         self.retry_changes();
         self.retry_requests()?;
         self.retry_reads()?;

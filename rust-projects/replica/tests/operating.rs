@@ -7,6 +7,7 @@ mod support;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use commands::Version;
 use raft::{Configuration, NodeId};
 use replica::{
     Answer, Event, FORMAT, Member, MembershipError, Order, Recovered, Replica, Restore, Settings,
@@ -22,7 +23,7 @@ fn member(node: NodeId) -> Member {
     Member {
         peer_addr: format!("127.0.0.1:{}", 2000 + node),
         client_addr: format!("127.0.0.1:{}", 4000 + node),
-        version: "1".to_owned(),
+        version: Version::LATEST.to_string(),
         format: FORMAT,
         incarnation: node.into(),
     }
@@ -343,4 +344,41 @@ fn backup_restores_into_a_new_single_node_cluster() {
     for key in ["rkept", "rnew"] {
         assert!(keys.iter().any(|found| found == key), "{key}");
     }
+}
+
+fn old_member(node: NodeId) -> Member {
+    Member {
+        version: "0.1.0".to_owned(),
+        ..member(node)
+    }
+}
+
+fn versions(cluster: &Cluster) -> Vec<Version> {
+    let servers = cluster.servers.values();
+    servers.map(|server| server.machine().version()).collect()
+}
+
+#[test]
+fn new_cluster_has_the_latest_version() {
+    // Server 3 never announces its release.
+    let cluster = Cluster::of(3, 1..=2, settings);
+    assert_eq!(versions(&cluster), [Version::LATEST; 2]);
+}
+
+#[test]
+fn cluster_version_rises_when_the_last_server_is_upgraded() {
+    let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
+    for node in 1..=3 {
+        assert_eq!(versions(&cluster), [Version::V0_1; 3]);
+        cluster.restart(node, settings);
+        cluster.pass(2000);
+    }
+    assert_eq!(versions(&cluster), [Version::V0_2; 3]);
+}
+
+#[test]
+fn server_older_than_the_cluster_version_cannot_join() {
+    let refused = founded_by(3).order(Order::Add(4, old_member(4)));
+    let too_old = MembershipError::TooOld(4, Version::LATEST);
+    assert_eq!(refused, Answer::MembershipError(too_old));
 }

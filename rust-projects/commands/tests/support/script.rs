@@ -148,6 +148,7 @@ impl World {
         let mut env = SessionContext {
             context: Context {
                 reader: &self.data,
+                version: commands::Version::LATEST,
                 now_ms: self.now_ms,
                 limits: self.limits,
                 max_reply_bytes: self.max_reply_bytes,

@@ -104,6 +104,7 @@ impl Member {
 pub(crate) struct Status {
     name: String,
     cluster: String,
+    cluster_version: String,
     /// Address of the node that answered.
     asked: String,
     node: u64,
@@ -120,6 +121,10 @@ impl Status {
         Self {
             name: view.name.clone(),
             cluster: hex(&view.cluster),
+            cluster_version: match view.cluster_version.as_str() {
+                "" => commands::Version::V0_1.to_string(),
+                version => version.to_owned(),
+            },
             asked: asked.to_owned(),
             node: view.node,
             leader: (view.leader != 0).then_some(view.leader),
@@ -140,13 +145,14 @@ impl fmt::Display for Status {
         };
         writeln!(
             f,
-            "cluster {} ({}): {leader} in term {}, last entry {} (term {}), committed {}",
+            "cluster {} ({}): {leader} in term {}, last entry {} (term {}), committed {}, cluster version {}",
             self.name,
             self.cluster,
             self.term,
             self.last_index,
             self.last_term,
-            self.committed_index
+            self.committed_index,
+            self.cluster_version
         )?;
         let number = |number: Option<u64>| number.map_or("-".to_owned(), |n| n.to_string());
         let mut rows = vec![

@@ -140,6 +140,7 @@ impl Pipeline<'_> {
         let mut env = SessionContext {
             context: Context {
                 reader: &view,
+                version: commands::Version::LATEST,
                 now_ms: state.now_ms,
                 limits: self.decider.limits,
                 max_reply_bytes: self.decider.max_reply_bytes,

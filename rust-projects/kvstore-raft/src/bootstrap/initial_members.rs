@@ -121,6 +121,9 @@ impl Bootstrap {
     }
 }
 
+/// The version of a new cluster. All initial members must have the same one.
+const VERSION: u8 = replica::version_byte(commands::Version::LATEST);
+
 fn introduction(
     identity: &Identity,
     to: NodeId,
@@ -132,7 +135,7 @@ fn introduction(
         from: identity.node,
         to,
         founders: founders.into_iter().collect(),
-        format: replica::FORMAT.into(),
+        format: VERSION.into(),
         incarnation: number(identity.incarnation),
         share: number(identity.share),
         token: token.map_or(String::new(), |token| token.as_str().to_owned()),
@@ -178,7 +181,7 @@ pub(crate) fn answer(
             "start all initial members with the same --token-file",
         ));
     }
-    if asked.format != u32::from(replica::FORMAT) {
+    if asked.format != u32::from(VERSION) {
         let message = format!(
             "node {} runs another version of kvs-node; run the same version on all initial members",
             own.node

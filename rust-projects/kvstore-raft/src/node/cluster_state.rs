@@ -35,6 +35,8 @@ pub(crate) struct ClusterState {
 /// The current term, the leader of this term, and the region that the cluster stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
+    /// The cluster version.
+    pub(crate) version: commands::Version,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) region: Arc<Region>,

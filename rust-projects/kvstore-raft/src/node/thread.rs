@@ -264,6 +264,7 @@ impl Node {
     fn tell_standing(&mut self) {
         let core = self.replica.core();
         let standing = Leadership {
+            version: self.replica.machine().version(),
             term: core.hard_state().term,
             leader: core.leader(),
             region: Arc::clone(self.replica.machine().region()),

@@ -189,6 +189,7 @@ impl Admin for AdminService {
             applied: status.applied,
             hash: status.hash,
             members: members(&report, &view.registry),
+            cluster_version: view.standing.version.to_string(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             format: replica::FORMAT.into(),
         }))

@@ -115,6 +115,22 @@ impl Cluster {
         self.servers.insert(node, replica);
     }
 
+    /// Restarts a server with its log and its state, but with new settings. A test can restart each server only once.
+    pub(crate) fn restart(&mut self, node: NodeId, settings: impl Fn(&mut Settings)) {
+        let mut its = Settings::new(node);
+        settings(&mut its);
+        let core = self.servers[&node].core();
+        let log = Recovered {
+            hard_state: core.hard_state(),
+            compacted: core.compacted(),
+            configuration: core.configuration_at(core.compacted().index).clone(),
+            entries: core.entries().cloned().collect(),
+        };
+        let engine = Arc::clone(self.servers[&node].machine().engine());
+        let (replica, _) = Replica::open(its, engine, log, 2, self.now, node).unwrap();
+        self.servers.insert(node, replica);
+    }
+
     pub(crate) fn leader(&self) -> NodeId {
         let leads = |(&node, server): (&NodeId, &Replica)| {
             (server.is_leader() && !self.cut_off.contains(&node)).then_some(node)
