@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn large_key_value_pairs_have_unique_keys_and_limited_sizes() {
+    fn generated_pairs_have_unique_keys_and_limited_sizes() {
         let pairs = large_pairs(300, 2, 1);
         let keys: HashSet<_> = pairs.iter().map(|(key, _)| key).collect();
         assert_eq!(keys.len(), 300);

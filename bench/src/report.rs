@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn table_shows_the_median_of_the_speed_ratios_of_all_runs() {
+    fn table_shows_the_median_speed_ratio() {
         let mut section = Section::default();
         // In the second run, a disturbance halved the speed of both subjects.
         for (run, scale) in [(0, 1.0), (1, 0.5), (2, 1.0)] {

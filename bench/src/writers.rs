@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn unfinished_compaction_output_is_not_taken_for_a_segment() {
+    fn running_compaction_is_detected_by_its_temporary_file() {
         let dir = tempfile::tempdir().unwrap();
         let segment = storage::log::segment_path(dir.path(), 7);
         std::fs::write(&segment, "").unwrap();

@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn links_to_files_folders_and_headings_that_exist_pass() {
+    fn valid_links_are_accepted() {
         let text = "# Own heading\n[a](other.md) and [b](../src/lib.rs), [c](../docs), [d](#own-heading)\n\
                     [`e`](other.md#what-it-is-in-short) [f](https://example.org/x) [g](other.md \"title\")\n\n[h]: other.md\n";
         assert_eq!(check(text), Vec::<String>::new());

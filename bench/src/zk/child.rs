@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn native_hash_is_measured_only_for_hash_circuits() {
+    fn time_of_native_hashing_is_measured_only_for_hash_circuits() {
         let dir = tempfile::tempdir().unwrap();
         let hash = |circuit| run(circuit, Task::Hash { repeats: 1 }, dir.path());
         for circuit in [Circuit::Poseidon, Circuit::Sha256] {

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn wrong_proof_and_proof_for_other_inputs_are_refused() {
+    fn invalid_proofs_fail_the_measurement() {
         let dir = tempfile::tempdir().unwrap();
         let circuit = Circuit::Synthetic { domain_log2: 4 };
         prepare(circuit, dir.path()).unwrap();

@@ -326,7 +326,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn test_program_without_tests_is_an_error() {
+    fn empty_list_of_client_tests_is_an_error() {
         for (program, reason) in [
             ("false", "failed to list its tests"),
             ("true", "contains no tests"),

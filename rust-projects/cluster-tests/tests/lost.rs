@@ -115,7 +115,7 @@ async fn lock_of_a_crashed_transaction_expires() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn resolving_an_expired_lock_does_not_undo_the_commit() {
+async fn resolving_expired_locks_keeps_a_committed_transaction() {
     let cluster = Cluster::start(3);
     let client = cluster.transactions().await;
     let mut lost = Lost::begin(&cluster, &client).await;

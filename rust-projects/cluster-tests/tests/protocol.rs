@@ -119,7 +119,7 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn safe_point_never_decreases_or_exceeds_a_service_safe_point() {
+async fn safe_point_only_rises_and_respects_service_safe_points() {
     let cluster = Cluster::start(3);
     leader(&cluster, 1).await;
     for (id, wanted, expected) in [(1, 100, 100), (2, 50, 100), (3, 200, 200)] {
@@ -366,7 +366,7 @@ async fn asynchronous_commit_of_a_crashed_client_is_completed() {
 /// tikv-client 0.4.0 may send the commit request only for the secondary keys, if it cannot find the region of the primary key. The transaction must
 /// still be atomic.
 #[tokio::test(flavor = "multi_thread")]
-async fn transaction_is_atomic_if_primary_key_gets_no_commit_request() {
+async fn transaction_is_atomic_without_a_commit_of_its_primary_key() {
     let cluster = Cluster::start(1);
     let client = cluster.transactions().await;
     let context = context(&cluster, 1).await;

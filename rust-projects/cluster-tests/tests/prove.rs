@@ -36,7 +36,7 @@ fn fails(at: &Path, arguments: &[&str]) -> String {
 }
 
 #[test]
-fn mixer_data_is_moved_to_a_cluster_but_note_secrets_are_not() {
+fn mixer_stores_deposits_in_the_cluster_but_no_secrets() {
     let mut cluster = Cluster::start(1);
     let tree = cluster.engine("shared/mixer");
     let store = cluster.address("shared").to_string();

@@ -93,7 +93,7 @@ fn redis(cluster: &Cluster, command: &str) -> String {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn redis_raw_and_transactional_keys_are_separate() {
+async fn redis_keys_raw_keys_and_transactional_keys_are_separate() {
     let cluster = Cluster::start(1);
     let (raw, client) = (cluster.raw().await, cluster.transactions().await);
     let key = || "k".to_owned();

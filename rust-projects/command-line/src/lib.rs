@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn address_accepts_host_names_and_explains_invalid_input() {
+    fn address_must_be_a_known_host_and_a_valid_port() {
         assert!(address("localhost:0").unwrap().ip().is_loopback());
         for (wrong, reason) in [
             ("127.0.0.1", "expected HOST:PORT"),

@@ -171,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn decimal_prints_the_shortest_text_that_parses_back_to_it(units in any::<i128>()) {
+        fn decimal_is_printed_as_its_shortest_exact_text(units in any::<i128>()) {
             let decimal = Decimal::parse(written(units).as_bytes());
             prop_assert_eq!(decimal, if units == i128::MIN { Err(NotDecimal::Malformed) } else { Ok(Decimal { units }) });
             let printed = Decimal { units }.to_string();
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn adding_0_1_and_0_2_gives_exactly_0_3() {
+    fn decimal_addition_has_no_binary_rounding_error() {
         let [tenth, two_tenths] = [b"0.1", b"0.2"].map(|text| Decimal::parse(text).unwrap());
         let sum = tenth.checked_add(two_tenths);
         assert_eq!(sum.unwrap().to_string(), "0.3");

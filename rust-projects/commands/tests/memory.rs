@@ -133,7 +133,7 @@ fn error(reply: &Reply) -> &str {
 }
 
 #[test]
-fn exists_del_and_scan_keep_only_one_value_in_memory() {
+fn commands_exists_del_and_scan_load_one_value_at_a_time() {
     for name in ["EXISTS", "TOUCH", "DEL", "UNLINK"] {
         let mut client = Client::new(usize::MAX);
         let reply = client.call(&over_all_keys(name));
@@ -161,7 +161,7 @@ fn mget_stops_reading_at_the_reply_size_limit() {
 }
 
 #[test]
-fn exec_refuses_replies_over_the_limit_and_writes_nothing() {
+fn exec_writes_nothing_if_its_reply_is_too_large() {
     let mut client = Client::new(20 * VALUE_BYTES);
     client.call(&words("MULTI"));
     client.call(&words("SET other 1"));

@@ -372,7 +372,7 @@ proptest! {
     }
 
     #[test]
-    fn commands_read_unwritten_changes_as_if_they_were_written(
+    fn commands_behave_the_same_on_an_overlay_and_on_an_engine(
         before in vec(request(), 0..10), requests in vec(request(), 1..20), later in 0_u64..8,
     ) {
         let (data, at_once) = (MemoryEngine::new(), MemoryEngine::new());

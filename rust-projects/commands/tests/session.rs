@@ -105,7 +105,7 @@ fn the_memory_for_watched_keys_is_limited() {
 }
 
 #[test]
-fn storage_read_error_fails_the_command_or_whole_transaction() {
+fn command_fails_if_the_engine_cannot_be_read() {
     let mut session = Session::new(1);
     let mut batch = Batch::new();
     for line in [
@@ -157,7 +157,7 @@ fn error_names_the_key_of_a_value_that_cannot_be_decoded() {
 }
 
 #[test]
-fn readonly_allows_stale_reads_until_readwrite_or_reset() {
+fn readonly_command_enables_stale_reads_for_the_session() {
     let mut session = Session::new(1);
     let host = TestHost {
         is_replicated: true,

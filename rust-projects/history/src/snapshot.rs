@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn unanswered_transaction_counts_as_committed_if_it_was_read() {
+    fn unanswered_transaction_is_committed_if_its_write_was_read() {
         let mut history = vec![concurrent(&[], &[(X, None)]), concurrent(&[], &[(X, None)])];
         history[0].fate = Fate::Unknown;
         assert!(

@@ -147,7 +147,7 @@ fn unanswered_delete_takes_effect_only_after_its_call() {
 }
 
 #[test]
-fn unanswered_write_can_explain_a_successful_delete() {
+fn delete_may_find_the_value_of_an_unanswered_write() {
     let lost = unknown(Operation::Set(7), 1);
     good(&[lost, delete(1, 2, 3)]);
     bad(&[lost, delete(1, 2, 3), delete(1, 4, 5)]);
@@ -174,7 +174,7 @@ fn unanswered_increment_takes_effect_at_most_once() {
 }
 
 #[test]
-fn write_can_store_a_value_that_an_increment_produced() {
+fn history_may_mix_writes_and_increments_of_one_key() {
     good(&[set(1, 1, 2), increment(2, 3, 4), set(1, 5, 6), get(1, 7, 8)]);
     bad(&[set(1, 1, 2), increment(2, 3, 4), get(1, 5, 6)]);
 }
@@ -196,7 +196,7 @@ fn check_that_needs_too_many_search_states_is_inconclusive() {
 
 /// A history of a thousand operations on one key, of which about seven run at the same time. A tenth of the operations have an unknown outcome.
 #[test]
-fn thousand_operations_need_few_search_states() {
+fn long_history_is_checked_with_few_search_states() {
     let mut calls = Vec::new();
     let mut state = None;
     for number in 0..1000_i64 {

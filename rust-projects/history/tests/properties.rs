@@ -176,13 +176,13 @@ proptest! {
     }
 
     #[test]
-    fn linearizability_search_agrees_with_trying_all_orders(calls in prop::collection::vec(any_call(), 1..7)) {
+    fn linearizability_check_agrees_with_brute_force(calls in prop::collection::vec(any_call(), 1..7)) {
         let expected = if is_explained(&calls, 0, None) { Verdict::Linearizable } else { Verdict::Impossible };
         prop_assert_eq!(search(&calls, STATES), expected);
     }
 
     #[test]
-    fn verdict_for_unique_written_values_matches_trying_all_orders(calls in prop::collection::vec(any_call(), 1..7)) {
+    fn check_of_unique_writes_agrees_with_brute_force(calls in prop::collection::vec(any_call(), 1..7)) {
         let mut next = 0;
         let mut calls: Vec<_> = calls.into_iter().filter(|call| call.operation != Operation::Increment).collect();
         for call in &mut calls {

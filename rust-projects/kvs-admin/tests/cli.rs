@@ -118,7 +118,7 @@ fn verify_and_repair_leave_an_undamaged_directory_unchanged() {
 }
 
 #[test]
-fn verify_and_dry_run_report_damage_that_repair_removes() {
+fn repair_removes_the_damage_that_verify_reports() {
     let data = data();
     data.flip_bit(70);
     let before = data.files();

@@ -245,7 +245,7 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
 }
 
 #[test]
-fn unsafe_recover_starts_a_new_cluster_from_one_node() {
+fn unsafe_recover_command_creates_a_cluster_from_one_node() {
     let place = Place::new(3);
     let nodes: Vec<_> = (1..=3).map(|id| place.start(id, 3)).collect();
     assert_eq!(place.ask(1, &["SET", "kept", "yes"]), Reply::OK);

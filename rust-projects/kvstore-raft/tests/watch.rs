@@ -182,7 +182,7 @@ fn client_requests_are_counted_by_the_node_that_receives_them() {
 }
 
 #[test]
-fn metrics_show_elections_and_health_shows_lost_majority() {
+fn monitoring_shows_elections_and_the_loss_of_the_majority() {
     let mut watched = Watched::new(3);
     let port = watched.place.port(1);
     assert_eq!(ask(port, &["SET", "key", "value"]), Reply::OK);

@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn ended_lock_waits_cause_no_deadlock() {
+    fn finished_wait_is_removed_from_the_wait_graph() {
         let mut graph = WaitGraph::new();
         graph.wait(&wait(1, 2), 10).unwrap();
         graph.stop(Timestamp(1), Timestamp(2));

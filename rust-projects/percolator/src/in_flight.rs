@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_gets_a_later_timestamp_than_reads_that_missed_a_lock() {
+    fn read_that_missed_a_lock_is_ordered_before_the_commit() {
         let (mut refused, mut unseen, mut seen) = (0, 0, 0);
         let orders = (0_u32..1 << 6).filter(|mask| mask.count_ones() == 2);
         for (mask, by_range) in orders.flat_map(|mask| [(mask, false), (mask, true)]) {
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn only_reads_that_could_miss_a_commit_are_refused() {
+    fn commit_in_progress_blocks_only_reads_that_could_see_it() {
         let mut in_flight = ConcurrencyManager::new();
         in_flight.saw(Timestamp(30));
         let [mut asynchronous, _] = modes().map(request);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_at_max_timestamp_and_two_phase_commits_are_untracked() {
+    fn max_timestamp_reads_and_two_phase_commits_are_not_tracked() {
         let mut in_flight = ConcurrencyManager::new();
         in_flight
             .read_keys(&[], &ReadAt::new(Timestamp::MAX))

@@ -149,7 +149,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_latch_is_shared_and_every_request_gets_its_turn(
+        fn every_request_gets_exclusive_access_to_its_keys(
             steps in proptest::collection::vec((proptest::collection::btree_set(0..5_u8, 0..4), any::<prop::sample::Index>()), 1..60)
         ) {
             let mut latches = Latches::new();

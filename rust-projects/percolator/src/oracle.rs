@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn logical_counter_rises_while_the_clock_stands_or_goes_back() {
+    fn timestamps_rise_when_the_clock_stops_or_goes_back() {
         let mut oracle = Oracle::recover(0);
         let mut disk = 0;
         let given: Vec<_> = [50, 50, 20, 49, 51]

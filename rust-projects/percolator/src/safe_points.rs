@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn safe_point_never_decreases_or_exceeds_a_service_safe_point() {
+    fn safe_point_only_rises_and_respects_service_safe_points() {
         let mut points = SafePoints::new();
         assert_eq!(points.advance(at(10), 0), at(10));
         points.hold("backup", at(30), 5000, 0).unwrap();
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn safe_points_survive_encoding_and_refuse_truncated_bytes() {
+    fn safe_points_survive_encoding_and_decoding() {
         let mut points = SafePoints::new();
         points.advance(at(10), 0);
         points.hold("backup", at(30), 1000, 0).unwrap();
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_and_services_below_the_safe_point_are_refused() {
+    fn timestamps_below_the_safe_point_are_refused() {
         let mut points = SafePoints::new();
         points.hold("backup", at(30), 1000, 0).unwrap();
         points.advance(at(50), 10);

@@ -62,7 +62,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn full_logical_counter_increases_the_physical_part() {
+    fn logical_counter_overflows_into_the_physical_part() {
         let timestamp = Timestamp::new(1_700_000_000_000, 7);
         assert_eq!(timestamp.physical_ms(), 1_700_000_000_000);
         assert_eq!(timestamp.logical(), 7);
@@ -70,7 +70,7 @@ mod tests {
     }
 
     #[test]
-    fn next_and_previous_stop_at_the_first_and_last_timestamp() {
+    fn next_and_previous_timestamp_do_not_overflow() {
         assert_eq!(Timestamp::MAX.next(), Timestamp::MAX);
         assert_eq!(Timestamp::ZERO.previous(), None);
         assert_eq!(Timestamp(8).previous(), Some(Timestamp(7)));

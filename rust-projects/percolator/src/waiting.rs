@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_of_a_key_wait_for_its_new_lock_holder() {
+    fn waiters_are_updated_when_the_lock_holder_changes() {
         let mut queues = WaitQueues::new();
         queues.wait("k".into(), waiter(1, 30, 100));
         queues.wait("k".into(), waiter(2, 12, 100));

@@ -39,7 +39,7 @@ fn timestamps_rise_across_a_network_failure() {
 
 /// PMP, predicate-many-preceders: a search by a condition does not see commits after the transaction's start.
 #[test]
-fn searches_ignore_commits_after_the_transaction_began() {
+fn scan_does_not_see_commits_after_the_transaction_began() {
     let world = World::with_two_accounts();
     let client = world.client();
     let mut one = client.begin().unwrap();
@@ -107,7 +107,7 @@ fn reads_see_all_writes_of_another_transaction_or_none() {
 
 /// G-single, read skew: all searches of a transaction read the same snapshot, also with different conditions.
 #[test]
-fn all_searches_of_a_transaction_read_the_same_snapshot() {
+fn all_scans_of_a_transaction_read_the_same_snapshot() {
     let world = World::with_two_accounts();
     let client = world.client();
     let mut one = client.begin().unwrap();
@@ -161,7 +161,7 @@ fn write_skew_is_allowed() {
 
 /// G2, write skew with conditions: each transaction adds a key that the other one's search would have found. Snapshot isolation allows this.
 #[test]
-fn write_skew_between_searches_is_allowed() {
+fn write_skew_based_on_scans_is_allowed() {
     let world = World::with_two_accounts();
     let client = world.client();
     let mut one = client.begin().unwrap();
@@ -406,7 +406,7 @@ fn a_reader_does_not_wait_for_a_live_lock() {
 }
 
 #[test]
-fn commit_is_retried_after_a_later_read_ignored_the_lock() {
+fn commit_is_retried_if_a_reader_has_bypassed_its_lock() {
     let world = Rc::new(World::with_two_accounts());
     let client = world.client();
     let mut writer = client.begin().unwrap();

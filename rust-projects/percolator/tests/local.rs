@@ -56,7 +56,7 @@ fn a_value_over_the_limit_aborts_the_transaction() {
 }
 
 #[test]
-fn malformed_timestamp_window_and_clock_overflow_are_refused() {
+fn timestamp_oracle_errors_are_reported_to_the_caller() {
     let engine = MemoryEngine::new();
     let mut batch = Batch::new();
     batch.put("owindow", "123");

@@ -402,7 +402,7 @@ fn collect_all(engine: &MemoryEngine, safe_point: Timestamp) {
 
 proptest! {
     #[test]
-    fn garbage_collection_keeps_versions_readable_at_safe_point(
+    fn garbage_collection_does_not_change_reads_at_the_safe_point(
         requests in vec(requests(), 1..40), safe_point in 0..2 * TRANSACTIONS + 8
     ) {
         let engine = MemoryEngine::new();

@@ -38,14 +38,14 @@ fn values_are_found_by_later_runs_of_the_program() {
 }
 
 #[test]
-fn get_of_an_absent_key_prints_key_not_found_and_succeeds() {
+fn get_command_succeeds_and_reports_a_missing_key() {
     let directory = directory();
     let absent = said(0, "Key not found\n");
     assert_eq!(outcome(&directory, &["get", "a"]), absent);
 }
 
 #[test]
-fn rm_of_an_absent_key_prints_key_not_found_and_fails() {
+fn rm_command_fails_and_reports_a_missing_key() {
     let directory = directory();
     let absent = said(1, "Key not found\n");
     assert_eq!(outcome(&directory, &["rm", "a"]), absent);
@@ -83,7 +83,7 @@ fn the_version_flag_prints_the_version_of_the_package() {
 }
 
 #[test]
-fn directory_of_another_engine_is_refused_naming_that_engine() {
+fn directory_of_another_engine_is_refused() {
     let directory = directory();
     std::fs::write(directory.path().join("KEYPROOF"), "keyproof sled 1\n").expect("writable");
     let output = kvs(directory.path(), &["get", "a"]);

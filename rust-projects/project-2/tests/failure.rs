@@ -11,7 +11,7 @@ fn remove_absent_key(directory: &std::path::Path) -> Result<(), failure::Error> 
 }
 
 #[test]
-fn store_errors_convert_into_failure_errors_and_back() {
+fn store_errors_work_with_the_failure_crate() {
     let directory = tempfile::tempdir().unwrap();
     let error = remove_absent_key(directory.path()).unwrap_err();
     assert_eq!(error.to_string(), "Key not found");

@@ -67,7 +67,7 @@ fn removing_an_absent_key_returns_the_error_key_not_found() {
 }
 
 #[test]
-fn a_removed_key_stays_removed_in_the_next_store() {
+fn a_removed_key_stays_removed_after_reopening() {
     let directory = directory();
     let mut store = KvStore::open(directory.path()).unwrap();
     store.set(text("a"), text("1")).unwrap();

@@ -117,7 +117,7 @@ fn a_second_server_on_the_same_directory_or_address_is_refused() {
 }
 
 #[test]
-fn invalid_server_options_exit_with_code_2_and_are_named() {
+fn server_exits_with_code_2_and_names_the_invalid_option() {
     let directory = directory();
     for (arguments, named) in [
         (&["--addr", "nonsense"][..], "--addr"),

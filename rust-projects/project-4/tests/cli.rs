@@ -43,7 +43,7 @@ fn data_survives_a_kill_with_every_pool_and_engine() {
 }
 
 #[test]
-fn invalid_options_exit_with_code_2_and_wrong_engine_with_1() {
+fn exit_code_and_message_explain_why_the_server_cannot_start() {
     let directory = tempfile::tempdir().unwrap();
     std::fs::write(directory.path().join("KEYPROOF"), "keyproof sled 1\n").unwrap();
     for (arguments, code, named) in [

@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_raft_group_is_intact_after_its_data_is_replaced() {
+    fn replacing_the_data_of_a_damaged_raft_group_repairs_it() {
         for anew in [false, true] {
             let damaged = GroupState {
                 latest: 3,
@@ -429,7 +429,7 @@ mod tests {
     }
 
     #[test]
-    fn recreated_group_is_intact_if_its_removal_record_is_lost() {
+    fn lost_removal_record_does_not_damage_a_recreated_group() {
         let mut replay = Replay::default();
         replay.frame(1, 32, 1, batch(0, false, 5));
         replay.bad(place());

@@ -164,7 +164,7 @@ fn raft_group_is_intact_if_later_records_replace_lost_ones() {
 }
 
 #[test]
-fn damaged_last_frame_is_a_torn_tail_unless_the_log_was_closed() {
+fn damaged_last_frame_is_cut_off_only_after_a_crash() {
     let batches: [&[_]; 2] = [&[(1, entries(1, 1..=1))], &[(1, entries(1, 2..=2))]];
     let (disk, offsets) = killed_after(&batches);
     let closed = disk.fork();

@@ -164,7 +164,7 @@ fn a_failed_write_poisons_the_log() {
 
 /// After the first start, a crash removed the content of the segment and its reserved space.
 #[test]
-fn new_log_emptied_by_a_crash_cannot_reopen_on_a_full_disk() {
+fn opening_an_empty_log_on_a_full_disk_fails_with_disk_full() {
     let disk = FaultFs::new();
     drop(open(&disk).unwrap());
     let disk = disk.crash(CrashMode::LoseAll);
@@ -181,7 +181,7 @@ fn new_log_emptied_by_a_crash_cannot_reopen_on_a_full_disk() {
 /// After a crash there may be no free space after the last frame. If the log then changes to the segment created in
 /// advance, there is no room for the footer.
 #[test]
-fn full_disk_without_room_for_a_footer_does_not_poison_the_log() {
+fn log_stays_usable_if_the_disk_is_too_full_for_a_footer() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     while log.stats().segments < 3 {
@@ -285,7 +285,7 @@ fn raft_log_opens_on_a_full_disk() {
 }
 
 #[test]
-fn lagging_raft_group_does_not_keep_files_of_purged_entries() {
+fn idle_raft_group_does_not_prevent_deleting_old_segments() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     log.append(&[(9, vote(4, 1)), (9, entries(4, 1..=3))])

@@ -343,7 +343,7 @@ mod tests {
         }
 
         #[test]
-        fn entries_in_both_logs_are_not_resent_after_a_conflict(
+        fn matching_entries_are_not_resent_after_a_log_conflict(
             shared in prop::collection::vec(0..2u64, 0..6),
             ours in prop::collection::vec(0..2u64, 0..6),
             theirs in prop::collection::vec(0..2u64, 0..6),

@@ -248,7 +248,7 @@ mod tests {
         }
 
         #[test]
-        fn hash_of_pending_disk_writes_ignores_earlier_write_count(
+        fn hash_of_pending_writes_does_not_depend_on_completed_writes(
             before in 0..5u64,
             changes in prop::collection::vec(any::<bool>(), 0..4),
         ) {

@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn node_id_belongs_to_its_first_data_directory() {
+    fn node_id_cannot_be_reused_with_another_data_directory() {
         let mut registry = Registry::default();
         let mut batch = Batch::new();
         registry.announce(4, member(0, 1), &mut batch);

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn request_of_an_earlier_server_start_is_not_applied() {
+    fn request_from_before_a_server_restart_is_not_applied() {
         let mut sessions = Sessions::default();
         assert!(sessions.admit(&origin(2, 1, 1)));
         assert!(!sessions.admit(&origin(1, 7, 1)));

@@ -89,7 +89,7 @@ fn requests_are_refused_at_the_unapplied_bytes_limit() {
 }
 
 #[test]
-fn follower_with_slow_disk_refuses_only_its_own_clients() {
+fn follower_with_a_slow_disk_is_busy_while_the_leader_serves() {
     let mut cluster = Cluster::new(|settings| settings.max_unapplied_entries = 3);
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.hold_disk(follower);

@@ -80,7 +80,7 @@ fn changes_computed_in_an_earlier_term_are_refused() {
 }
 
 #[test]
-fn changes_in_progress_have_unknown_outcome_after_leader_change() {
+fn leader_change_makes_the_outcome_of_pending_changes_unknown() {
     let mut cluster = Cluster::new(|_| {});
     let old = cluster.leader();
     let lead = lead(&mut cluster);

@@ -113,7 +113,7 @@ enum Fate {
 }
 
 #[test]
-fn duplicate_of_a_refused_request_is_ignored_after_election() {
+fn new_leader_ignores_a_duplicate_of_a_request_it_has_refused() {
     let mut server = Server::new();
     let refused = Fate::Refused(Refused::NotLeader(None));
     assert_eq!(server.forward(1, 1), refused);
@@ -151,7 +151,7 @@ fn duplicate_of_a_proposed_request_gets_no_reply() {
 
 /// The server may have proposed an attempt before it restarted, so it must not answer that the attempt will never be in the log.
 #[test]
-fn restarted_server_does_not_answer_older_forwarded_requests() {
+fn request_forwarded_before_a_restart_gets_no_reply() {
     let hard_state = HardState {
         term: 7,
         ..HardState::default()

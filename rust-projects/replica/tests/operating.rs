@@ -168,7 +168,7 @@ fn third_needs_a_snapshot() -> Cluster {
 }
 
 #[test]
-fn server_that_waits_for_a_snapshot_does_not_count_as_majority() {
+fn majority_check_excludes_servers_that_wait_for_a_snapshot() {
     let mut cluster = third_needs_a_snapshot();
     assert_eq!(
         cluster.order(Order::Remove(2)),
@@ -221,7 +221,7 @@ fn log_is_compacted_after_a_snapshot_transfer_failed() {
 }
 
 #[test]
-fn log_kept_for_a_follower_that_gets_a_snapshot_is_limited() {
+fn log_size_stays_limited_during_a_snapshot_transfer() {
     let mut cluster = third_needs_a_snapshot();
     let mut most = 0;
     for _ in 0..500 {

@@ -42,7 +42,7 @@ fn isolated_follower_answers_stale_but_not_linearizable_reads() {
 }
 
 #[test]
-fn stale_read_returns_expired_key_while_server_has_no_leader() {
+fn keys_do_not_expire_on_an_isolated_follower() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.write(leader, "SET key value PX 1000");

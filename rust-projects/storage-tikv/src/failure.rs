@@ -135,14 +135,14 @@ mod tests {
     }
 
     #[test]
-    fn write_conflict_shows_whether_the_transaction_committed() {
+    fn commit_outcome_is_derived_from_the_write_conflict_error() {
         assert_eq!(of_commit(&conflict(11, 12, 1), 10), Verdict::Conflict);
         assert_eq!(of_commit(&conflict(10, 12, 1), 10), Verdict::Committed);
         assert_eq!(of_commit(&conflict(10, 10, 3), 10), Verdict::RolledBack);
     }
 
     #[test]
-    fn definite_error_takes_precedence_over_a_lost_connection() {
+    fn write_conflict_takes_precedence_over_a_connection_error() {
         let lost = || Error::StringError("the connection was lost".into());
         let several = Error::ExtractedErrors(vec![lost(), conflict(11, 12, 1)]);
         assert_eq!(of_commit(&several, 10), Verdict::Conflict);

@@ -227,7 +227,7 @@ mod tests {
     use crate::file::fault::FaultFs;
 
     #[test]
-    fn engine_choice_prefers_option_then_existing_data_then_kvs() {
+    fn engine_is_chosen_by_option_or_else_by_existing_data() {
         let (files, dir) = (FaultFs::new(), Path::new("/data"));
         let choose = |wanted| Identity::choose(&files, dir, wanted);
         assert_eq!(choose(None).unwrap(), EngineKind::Kvs);

@@ -76,7 +76,7 @@ proptest! {
 }
 
 #[test]
-fn unmodified_files_pass_the_checks_for_mutated_files() {
+fn fuzzing_seeds_pass_the_checks_of_the_fuzzer() {
     for seed in seeds("segment") {
         checks::segment(&seed);
     }

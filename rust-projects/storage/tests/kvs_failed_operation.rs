@@ -196,6 +196,6 @@ fn one_failed_sync_loses_no_successful_write() {
 }
 
 #[test]
-fn one_operation_without_disk_space_loses_no_successful_write() {
+fn one_disk_full_error_loses_no_successful_write() {
     fail_each(Fault::NoSpace);
 }

@@ -141,7 +141,7 @@ fn many_replies_are_written_before_the_pipeline_ends() {
 }
 
 #[test]
-fn end_of_the_stream_is_an_error_only_within_a_request() {
+fn stream_that_ends_in_the_middle_of_a_request_is_an_error() {
     for cut in [&b"*1\r\n$4\r\nPI"[..], b"*1\r\n", b"PING", b"*"] {
         let end = connection(Script::new([cut])).read_request();
         assert!(matches!(end, Err(ConnectionError::Closed)), "{end:?}");
@@ -218,7 +218,7 @@ fn a_client_writes_a_pipeline_at_once_and_reads_in_order() {
 }
 
 #[test]
-fn push_message_is_not_taken_for_the_reply_to_a_call() {
+fn client_skips_push_messages_while_it_waits_for_a_reply() {
     let push = b">1\r\n+news\r\n";
     let mut client = Client::new(Script::new([&push[..], b"+OK\r\n", push]));
     assert_eq!(client.call(&[b"PING"]).unwrap(), Reply::OK);
@@ -227,7 +227,7 @@ fn push_message_is_not_taken_for_the_reply_to_a_call() {
 }
 
 #[test]
-fn late_reply_is_never_taken_for_the_reply_to_the_next_call() {
+fn client_refuses_further_calls_after_a_timeout() {
     let script = Script::default()
         .then(ErrorKind::WouldBlock)
         .then_reads(b"+late\r\n+OK\r\n");

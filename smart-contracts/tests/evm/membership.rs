@@ -47,7 +47,7 @@ impl Scene {
 }
 
 #[test]
-fn only_administrator_sets_tree_root_and_old_roots_expire() {
+fn only_the_administrator_can_replace_the_tree_root() {
     let mut scene = scene();
     let signal = scene.signal(arbitrary(2), b"yes");
     let change = Membership::setRootCall {

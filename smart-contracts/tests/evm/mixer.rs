@@ -121,7 +121,7 @@ fn full_mixer_still_allows_withdrawals() {
 }
 
 #[test]
-fn note_is_paid_once_even_with_new_proof_and_root() {
+fn note_cannot_be_withdrawn_again_with_a_new_proof() {
     let mut scene = scene();
     scene.deposit(arbitrary(3)).unwrap();
     let first = scene.withdrawal(arbitrary(2), BOB, NOBODY, U256::ZERO);
@@ -142,7 +142,7 @@ fn note_is_paid_once_even_with_new_proof_and_root() {
 }
 
 #[test]
-fn mixer_refuses_nullifier_not_below_r() {
+fn mixer_refuses_a_nullifier_outside_the_field() {
     let mut scene = scene();
     scene.deposit(arbitrary(3)).unwrap();
     let small = U256::from(5);

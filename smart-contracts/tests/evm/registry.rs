@@ -65,7 +65,7 @@ impl Scene {
 
 /// If the user's account counted as the sender, any contract that the user calls could log in as the user.
 #[test]
-fn login_through_a_contract_counts_as_login_of_the_contract() {
+fn login_proof_must_name_the_calling_contract_as_sender() {
     let mut scene = scene();
     let batch = deploy(&mut scene.chain, contracts::BATCH, &());
     let for_alice = scene.login(0);
@@ -107,7 +107,7 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
 
 /// The hash contains the text "change commitment", so that it differs from the hashes of all other actions.
 #[test]
-fn hash_of_a_password_change_covers_the_name_of_the_action() {
+fn password_change_hash_includes_a_domain_tag() {
     let scene = scene();
     let commitment = arbitrary(5);
     let action = Registry::changeActionCall { commitment };

@@ -176,7 +176,7 @@ fn note_cannot_be_spent_twice_even_in_one_call() {
 }
 
 #[test]
-fn numbers_not_below_r_and_amounts_over_128_bits_are_refused() {
+fn out_of_range_field_elements_and_amounts_are_refused() {
     let mut scene = scene();
     let mut outcome = |change: fn(&mut Transaction)| {
         let mut t = scene.transaction(1, 0, 0, 0);

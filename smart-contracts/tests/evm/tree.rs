@@ -41,7 +41,7 @@ fn tree_contract_has_correct_roots_and_accepts_earlier_roots() {
 }
 
 #[test]
-fn leaf_not_below_r_or_beyond_capacity_is_refused() {
+fn tree_refuses_leaves_outside_the_field_or_beyond_capacity() {
     let mut chain = new_chain();
     let tree = deploy(&mut chain, contracts::TREE, &());
     let add =

@@ -79,7 +79,7 @@ fn proof_with_any_changed_public_input_is_rejected() {
 }
 
 #[test]
-fn public_inputs_must_be_below_r() {
+fn public_inputs_must_be_below_the_field_modulus() {
     for count in 1..=MAX_INPUTS {
         let (mut chain, prover) = (new_chain(), Prover::of(count));
         let verifier = prover.deploy(&mut chain);
@@ -101,7 +101,7 @@ fn public_inputs_must_be_below_r() {
 }
 
 #[test]
-fn a_changed_proof_is_rejected_and_a_malformed_one_refused() {
+fn changed_or_malformed_proof_is_rejected() {
     let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));
     let verifier = prover.deploy(&mut chain);
     let proof = prover.prove(&inputs);
@@ -219,7 +219,7 @@ fn stand_in(precompile: u8, returned: u8, end: u8) -> Bytes {
 
 /// The stand-in for the precompile writes the right output and then reverts.
 #[test]
-fn failed_precompile_is_detected_despite_its_output() {
+fn verification_fails_if_a_precompile_reverts() {
     const RETURN: u8 = 0xf3;
     const REVERT: u8 = 0xfd;
     let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));

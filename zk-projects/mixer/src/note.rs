@@ -141,7 +141,7 @@ mod tests {
 
     /// A text with the number r + 1 instead of 1 would be a second text of the same note.
     #[test]
-    fn note_text_with_a_number_not_below_r_is_refused() {
+    fn note_text_with_a_number_outside_the_field_is_refused() {
         let mut note = note();
         note.nullifier = Fr::from(1);
         let mut content = decode_checksummed::<CONTENT_BYTES>(PREFIX, &note.to_text()).unwrap();

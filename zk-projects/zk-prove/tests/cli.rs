@@ -76,7 +76,7 @@ fn verify_accepts_a_proof_only_with_its_public_inputs() {
 }
 
 #[test]
-fn input_file_readable_by_others_or_invalid_is_refused() {
+fn input_file_must_be_private_and_valid() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "setup mixer --out keys");

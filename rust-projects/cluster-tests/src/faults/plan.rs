@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn two_minute_fault_plan_has_every_kind_and_overlapping_faults() {
+    fn long_fault_plan_contains_all_fault_kinds_and_overlaps() {
         for seed in 0..50 {
             let steps = plan(seed, 3, Duration::from_secs(120), &Kind::ALL);
             let kinds: BTreeSet<_> = faults(&steps).iter().map(|fault| fault.kind()).collect();
@@ -413,7 +413,7 @@ mod tests {
     }
 
     #[test]
-    fn fault_that_must_occur_alone_overlaps_no_other_fault() {
+    fn exclusive_faults_never_overlap_other_faults() {
         for seed in 0..50 {
             let mut active = BTreeMap::new();
             for step in plan(seed, 3, LENGTH, &Kind::ALL) {
@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn planned_fault_of_one_node_can_be_applied_to_another() {
+    fn fault_can_be_moved_to_another_node() {
         let cut = Fault::Cut(Kind::CutBothWays, vec![(1, 2), (2, 1)], Cut::Refused);
         let links = vec![(3, 2), (2, 3)];
         assert_eq!(

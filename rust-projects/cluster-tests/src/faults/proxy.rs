@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn refusing_link_closes_existing_and_new_connections() {
+    async fn proxy_in_refuse_mode_closes_all_connections() {
         let (link, target, mut here, mut there) = connected().await;
         link.set(Duration::ZERO, Some(Cut::Refused));
         assert!(is_ended(&mut here).await);

@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn error_replies_become_unknown_or_not_executed_outcomes() {
+    fn error_reply_decides_which_outcome_is_recorded() {
         let said = |text: &'static str| outcome(Operation::Increment, &Reply::error(text));
         assert_eq!(said("UNKNOWN outcome: read first"), Ok(Outcome::Unknown));
         assert_eq!(
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn history_omits_refused_writes_but_not_unknown_outcomes() {
+    fn history_contains_only_writes_that_may_have_been_executed() {
         let recorder = Recorder::new();
         for (key, end) in [
             (COUNTERS, Outcome::NotDone),
@@ -395,7 +395,7 @@ mod tests {
     }
 
     #[test]
-    fn longest_outage_while_a_majority_runs_is_counted_separately() {
+    fn outages_with_a_running_majority_are_measured_separately() {
         let mut inner = Inner {
             has_majority: true,
             had_majority_since: true,

@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn existing_data_in_the_current_directory_is_reported() {
+    fn default_data_dir_is_refused_if_the_current_dir_has_data() {
         let dir = tempfile::tempdir().unwrap();
         assert_eq!(
             default_data_dir(dir.path()).unwrap(),

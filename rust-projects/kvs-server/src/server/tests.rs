@@ -152,7 +152,7 @@ fn is_write(operation: &Operation) -> bool {
 }
 
 #[test]
-fn writer_and_readers_of_a_value_get_replies_after_its_sync() {
+fn replies_wait_until_the_written_value_is_synced() {
     let server = TestServer::start(SyncPolicy::Always);
     server.disk.hold_syncs();
     let mut writer = server.send("SET key value\r\n");

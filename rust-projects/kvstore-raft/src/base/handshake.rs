@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn log_limiter_drops_repeated_lines_and_lines_over_its_limit() {
+    fn log_rate_limiter_drops_repeated_and_excess_lines() {
         let lines = LogRateLimiter::default();
         assert!(lines.lets_through("a"));
         assert!(lines.lets_through("b"));

@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn initial_member_still_answers_peers_once_the_cluster_exists() {
+    fn bootstrap_requests_are_answered_after_the_cluster_is_created() {
         let (mut one, two) = (founding(1), founding(2));
         let answered = ask(&one, &two).unwrap();
         assert_eq!(
@@ -240,7 +240,7 @@ mod tests {
     }
 
     #[test]
-    fn existing_cluster_refuses_initial_member_with_new_directory() {
+    fn initial_member_cannot_rejoin_with_a_new_data_directory() {
         let (mut one, two) = (founding(1), founding(2));
         one.identity.cluster = Some(9);
         one.identity.founders = [(2, two.identity.incarnation)].into();

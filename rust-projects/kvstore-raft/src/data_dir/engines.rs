@@ -353,7 +353,7 @@ mod tests {
     }
 
     #[test]
-    fn file_that_names_no_state_machine_directory_is_refused() {
+    fn invalid_pointer_to_the_state_machine_directory_is_refused() {
         let files = FaultFs::new();
         drop(open(&files).unwrap());
         let path = pointer(Path::new(DIR));

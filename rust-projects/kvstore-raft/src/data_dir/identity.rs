@@ -181,7 +181,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn node_identity_is_read_back_and_invalid_text_is_refused() {
+    fn only_valid_identity_files_are_parsed() {
         let identity = Identity {
             name: "a name".to_owned(),
             founders: [(1, 5), (2, 1 << 127)].into(),

@@ -167,7 +167,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn interrupted_unsafe_recover_can_be_repeated() {
+    fn unsafe_recovery_can_be_repeated_after_an_interruption() {
         let dir = tempfile::tempdir().unwrap();
         let mut identity = Identity::new("c", 1).unwrap();
         identity.founders = [(1, identity.incarnation), (2, 5), (3, 6)].into();

@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn full_queue_for_forwarded_requests_accepts_raft_messages() {
+    async fn forwarded_requests_cannot_fill_the_queue_for_raft_messages() {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let (inbox, _incoming) = NodeHandle::new();
         let none = BTreeMap::new();

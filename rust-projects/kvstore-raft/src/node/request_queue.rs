@@ -496,7 +496,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn request_over_the_size_limit_is_accepted_by_an_empty_queue() {
+    async fn oversized_request_is_accepted_only_if_the_queue_is_empty() {
         let (inbox, incoming) = NodeHandle::with_limits(limit(10, 10_000), limit(1, 1));
         let mut first = pin!(inbox.ask(get(6000), Consistency::Write));
         assert_eq!(state(&mut first).await, None);

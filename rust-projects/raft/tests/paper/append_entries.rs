@@ -83,7 +83,7 @@ fn follower_writes_only_entries_it_does_not_have() {
 ///
 /// The follower's entries after the last new one may differ from the leader's entries.
 #[test]
-fn append_commits_no_entry_beyond_the_entries_it_contains() {
+fn follower_commits_only_up_to_the_last_entry_of_the_append() {
     let mut cluster = follower();
     cluster.tell(1, 2, 3, append(LogId::new(1, 1), &[1], 9));
     assert_eq!(cluster.core(2).committed(), 2);
@@ -147,7 +147,7 @@ fn duplicate_append_is_answered_and_changes_nothing() {
 
 /// A committed entry is in the log of every later leader (Leader Completeness). So a follower accepts entries that follow a compacted entry.
 #[test]
-fn append_after_a_compacted_entry_is_accepted() {
+fn append_is_accepted_if_its_previous_entry_is_compacted() {
     let mut cluster = follower();
     cluster.tell(1, 2, 3, append(LogId::new(2, 3), &[], 3));
     cluster.compact(2, 3);

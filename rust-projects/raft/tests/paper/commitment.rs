@@ -85,7 +85,7 @@ fn followers_learn_the_commit_index_without_new_entries() {
 /// A slow follower acknowledges an entry that a majority has already committed. The leader then sends the commit index at once, and not only with the
 /// next heartbeat, because clients may wait for the entry on this follower.
 #[test]
-fn late_acknowledgement_is_answered_with_the_commit_index() {
+fn slow_follower_gets_the_commit_index_when_it_acknowledges() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose(1, "a").unwrap();
     cluster.persist(1);

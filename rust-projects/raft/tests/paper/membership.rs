@@ -263,7 +263,7 @@ fn a_voter_becomes_a_learner_through_a_joint_configuration() {
 
 /// If a server is removed and added again in the same term, the leader ignores the server's replies from before the removal.
 #[test]
-fn replies_from_before_a_servers_removal_are_ignored() {
+fn leader_ignores_old_replies_of_a_server_that_was_added_again() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose_and_settle(1, "a");
     cluster.change(1, [1, 2], []).unwrap();

@@ -86,7 +86,7 @@ fn slow_follower_gets_a_limited_number_of_messages() {
 
 /// The leader sends a new commit index in a heartbeat, and not in an AppendEntries message without entries.
 #[test]
-fn commit_causes_no_append_messages_without_entries() {
+fn leader_sends_no_empty_append_after_a_commit() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.cut.insert(3);
     cluster.propose_and_settle(1, "a");

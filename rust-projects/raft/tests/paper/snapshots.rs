@@ -110,7 +110,7 @@ fn snapshot_that_conflicts_with_the_log_replaces_the_log() {
 /// The server installed a snapshot in the state machine, and then crashed before the log was replaced. The old log entries may contradict the
 /// snapshot, so they must be deleted.
 #[test]
-fn restart_discards_the_log_if_a_snapshot_should_replace_it() {
+fn restart_discards_a_log_that_conflicts_with_the_snapshot() {
     for (term, index) in [(3, 3), (3, 9)] {
         let mut cluster = follower();
         cluster.tell(1, 2, 3, snapshot(term, index));
@@ -150,7 +150,7 @@ fn snapshot_older_than_the_commit_index_is_ignored() {
 /// A write of log entries is still in progress when a snapshot replaces these entries. The completion of this earlier write does not mean that the
 /// snapshot's write is durable.
 #[test]
-fn snapshot_is_not_durable_when_an_earlier_write_completes() {
+fn snapshot_is_acknowledged_only_after_its_own_write_completes() {
     let mut cluster = follower();
     cluster.tell(1, 2, 3, append(LogId::new(2, 4), &[3, 3], 0));
     cluster.tell(1, 2, 3, snapshot(3, 9));

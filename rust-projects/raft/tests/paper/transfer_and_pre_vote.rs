@@ -44,7 +44,7 @@ fn leadership_is_transferred_only_to_voters() {
 
 /// A delayed `TimeoutNow` of an earlier term has no effect.
 #[test]
-fn delayed_timeout_now_message_is_ignored() {
+fn leadership_transfer_from_an_earlier_term_is_ignored() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.elect(2);
     cluster.tell(1, 3, 1, Message::TimeoutNow);

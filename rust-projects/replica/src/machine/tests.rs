@@ -146,7 +146,7 @@ fn apply_returns_early_after_an_entry_that_reads_much_data() {
 }
 
 #[test]
-fn large_read_request_gets_replies_only_to_its_first_commands() {
+fn request_that_reads_much_data_is_answered_in_parts() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
     let lengths = vec![vec![Bytes::from("STRLEN"), "large".into()]; 100];
@@ -167,7 +167,7 @@ fn single_read_command_that_reads_too_much_is_refused() {
 
 /// The test uses the command SCAN, because a server that executes it stores a cursor. A later SCAN shows whether the cursor exists.
 #[test]
-fn read_commands_in_the_log_run_only_on_the_answering_server() {
+fn logged_reads_run_only_on_the_server_that_answers_the_client() {
     let commands = ["SET a 1", "SET b 1", "SCAN 0 COUNT 1"];
     let goes_on = |node| {
         let mut machine = machine();

@@ -392,7 +392,7 @@ mod tests {
     }
 
     #[test]
-    fn values_that_span_blocks_are_cached_but_long_values_are_not() {
+    fn values_are_cached_up_to_a_maximum_length() {
         let (fs, reads) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
         let lens = [4000, 100, BLOCK, LONGEST - CHECK_LEN, BLOCK - 3, 0, 5];
@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn read_at_a_location_returns_only_an_intact_value_of_the_key() {
+    fn read_by_location_verifies_the_key_and_the_checksum() {
         let (fs, _) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
         let place = |(version, value): &(Version, Vec<u8>)| ValueLocation {

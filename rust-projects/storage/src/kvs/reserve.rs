@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn freed_disk_reserve_stays_free_until_a_new_segment_uses_it() {
+    fn released_reserve_space_is_kept_for_the_new_segment() {
         let (disk, reserve) = full();
         std::thread::scope(|scope| {
             let created = reserve.create_with(false, || {

@@ -137,7 +137,7 @@ mod tests {
 
     /// If x is below 2^254 - r, the bits of the integer x + r also sum to x in the field.
     #[test]
-    fn bits_of_a_number_not_reduced_modulo_r_are_refused() {
+    fn bits_of_a_number_outside_the_field_are_refused() {
         let mut last = BigInt([u64::MAX, u64::MAX, u64::MAX, (1 << 62) - 1]);
         last.sub_with_borrow(&Fr::MODULUS);
         for small in [

@@ -124,7 +124,7 @@ fn inner_node_is_not_accepted_as_leaf() {
 }
 
 #[test]
-fn quaternary_tree_of_depth_16_holds_2_to_the_32_leaves() {
+fn quaternary_tree_of_depth_16_can_be_filled_to_its_last_leaf() {
     let shape = Quaternary::new(16);
     let node = |_, _| Ok::<_, Infallible>(Some(Fr::from(7)));
     assert_eq!(shape.capacity(), 1 << 32);

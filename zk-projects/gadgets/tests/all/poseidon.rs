@@ -45,7 +45,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(24))]
 
     #[test]
-    fn circuit_native_code_and_light_poseidon_give_equal_hashes(inputs in prop::collection::vec(number(), 1..=6)) {
+    fn poseidon_hashes_match_the_light_poseidon_crate(inputs in prop::collection::vec(number(), 1..=6)) {
         let native = hash(&inputs);
         let mut other = Poseidon::<Fr>::new_circom(inputs.len()).unwrap();
         prop_assert_eq!(native, other.hash(&inputs).unwrap());

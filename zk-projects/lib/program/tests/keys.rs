@@ -161,7 +161,7 @@ fn refused_key<T: std::fmt::Debug>(result: Result<T, KeyDirectoryError>) -> KeyE
 }
 
 #[test]
-fn stored_keys_work_and_refuse_public_inputs_out_of_range() {
+fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
     let (prover, manifest) = load::<Ours>(&folder).unwrap();
@@ -277,7 +277,7 @@ fn key_of_an_earlier_version_of_the_circuit_is_refused() {
 }
 
 #[test]
-fn manifest_of_another_key_or_a_swapped_file_is_refused() {
+fn key_files_must_match_their_manifest() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
     let manifest = fs::read_to_string(folder.manifest_path()).unwrap();

@@ -47,7 +47,7 @@ fn every_changed_private_input_is_refused() {
 
 /// An attacker who has the list of leaves must not be able to prove membership (bug Z17 in docs/security.md).
 #[test]
-fn list_of_leaves_is_not_enough_to_prove_membership() {
+fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     let member = Identity::random(&mut StdRng::seed_from_u64(1));
     let (scope, signal) = (Fr::from(1), Fr::from(2));
     let mut tree = Tree::new(TREE);

@@ -58,7 +58,7 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
 /// The circuit accepts neither an inner node as a leaf, nor an empty leaf as a commitment, nor a commitment as a nullifier hash (bug Z15 in
 /// docs/security.md).
 #[test]
-fn circuit_does_not_confuse_nodes_commitments_and_nullifiers() {
+fn inner_nodes_commitments_and_nullifiers_cannot_be_swapped() {
     let note = Note::random(1, [1; 20], &mut StdRng::seed_from_u64(1));
     let mut tree = Tree::new(TREE);
     tree.append(&[note.commitment(), Fr::from(5)]).unwrap();

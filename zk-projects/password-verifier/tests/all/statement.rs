@@ -52,7 +52,7 @@ fn login_challenge_hash_depends_on_every_part_of_the_challenge() {
 
 /// User "c" of service "ab" has another hash than user "bc" of service "a" (bug Z15 in docs/security.md).
 #[test]
-fn user_hash_separates_service_name_and_user_name() {
+fn different_service_and_user_names_give_different_hashes() {
     assert_ne!(user_word("ab", "c"), user_word("a", "bc"));
     assert_ne!(user_word("", "abc"), user_word("abc", ""));
     assert_ne!(user_word("mail", "ann"), user_word("ann", "mail"));

@@ -195,7 +195,7 @@ const Q: &str = "218882428718392752222464057452572750886963111572978236626890378
 
 /// A second text for the same field element would be a second encoding of one nullifier (bug class Z2 in `docs/security.md`).
 #[test]
-fn public_input_not_below_r_is_refused_in_json() {
+fn public_input_outside_the_field_is_refused_in_json() {
     let read = |number: &str| json::read_public(format!("[\"{number}\"]").as_bytes());
     let plus = |number: &str, add: u64| {
         (num_bigint::BigUint::parse_bytes(number.as_bytes(), 10).unwrap() + add).to_string()
@@ -217,7 +217,7 @@ fn public_input_not_below_r_is_refused_in_json() {
 
 /// A number between r and q is a valid coordinate, but not a valid public input (bug class Z3 in `docs/security.md`).
 #[test]
-fn a_public_input_is_compared_with_r_and_not_with_q() {
+fn public_input_must_be_below_the_scalar_field_modulus() {
     let between = "21888242871839275222246405745257275088600000000000000000000000000000000000000";
     assert!(R < between && between < Q);
     assert_eq!(Fr::MODULUS.to_string(), R);

@@ -98,7 +98,7 @@ fn a_key_of_another_circuit_or_of_other_powers_is_refused() {
 }
 
 #[test]
-fn powers_that_are_too_few_for_the_circuit_are_refused() {
+fn setup_fails_with_too_few_powers_of_tau() {
     let ptau = prepared(&file_of(&powers::new(2).unwrap()));
     let ptau = Ptau::parse(&ptau).unwrap();
     let too_small = SetupError::PowersTooSmall {

@@ -25,7 +25,7 @@ fn change_key(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&mut 
 }
 
 #[test]
-fn key_with_snarkjs_and_own_contributions_is_valid() {
+fn snarkjs_and_keyproof_can_contribute_to_the_same_key() {
     let Some(snarkjs) = Snarkjs::installed() else {
         return;
     };

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_event_is_read_back_and_truncated_one_refused() {
+    fn event_is_decoded_only_from_its_exact_encoding() {
         let event = Event {
             pair: 5,
             commitments: [1, 2].map(Fr::from),

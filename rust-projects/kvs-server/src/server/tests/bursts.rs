@@ -61,7 +61,7 @@ fn pipelined_commands_see_all_earlier_changes() {
 }
 
 #[test]
-fn pipelined_writes_without_a_read_between_form_one_batch() {
+fn consecutive_pipelined_writes_form_one_batch() {
     let server = TestServer::start(SyncPolicy::Never);
     let mut stream = server.send("");
     let sets: Vec<String> = (0..16).map(|n| format!("SET key:{n} {n}")).collect();
@@ -172,7 +172,7 @@ fn after_a_failed_sync_pipelined_commands_can_only_read() {
 }
 
 #[test]
-fn other_clients_are_served_between_pipelined_reads_of_large_values() {
+fn pipeline_of_large_reads_does_not_block_other_clients() {
     let server = TestServer::start(SyncPolicy::Never);
     let (mut reader, mut writer) = (server.send(""), server.send(""));
     expect(&mut reader, &["SETRANGE large 8000000 x"], &[":8000001"]);

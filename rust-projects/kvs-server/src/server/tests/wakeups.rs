@@ -44,7 +44,7 @@ impl<F: Future> Task<F> {
 }
 
 #[test]
-fn committer_thread_wakes_one_task_which_wakes_the_others() {
+fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
     const WAITING: usize = 10;
     let disk = FaultFs::new();
     let engine = Arc::new(open_engine(&disk, SyncPolicy::Always));

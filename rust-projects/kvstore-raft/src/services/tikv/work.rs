@@ -117,7 +117,7 @@ mod tests {
     }
 
     #[test]
-    fn only_long_reads_are_restarted_as_blocking_work() {
+    fn only_long_reads_run_as_blocking_work() {
         let engine = MemoryEngine::new();
         let mut batch = Batch::new();
         for key in 0..1000_u32 {

@@ -61,7 +61,7 @@ fn extension_of_a_truncated_file_reads_as_zeros() {
 }
 
 #[test]
-fn crash_keeps_synced_bytes_and_a_random_set_of_other_pages() {
+fn crash_loses_random_unsynced_pages_but_no_synced_ones() {
     let (fs, file) = with_file(3 * 4096);
     file.write_all_at(&[2; 2 * 4096], 2 * 4096).unwrap();
     let mut seen = BTreeSet::new();
@@ -121,7 +121,7 @@ fn torn_write_can_end_within_a_page_or_sector() {
 }
 
 #[test]
-fn writes_after_truncation_survive_only_with_the_truncation() {
+fn crash_never_mixes_data_from_before_and_after_a_truncation() {
     let (fs, _file) = with_file(2 * 4096);
     let file = fs.create(&path("a")).unwrap();
     file.write_all_at(&[2; 4096], 4096).unwrap();
@@ -263,7 +263,7 @@ fn requested_fault_fails_only_the_matching_operations() {
 }
 
 #[test]
-fn retried_sync_succeeds_even_if_the_first_one_lost_data() {
+fn retried_sync_succeeds_even_if_the_failed_sync_lost_data() {
     for (fault, left) in [(Fault::Io, [2]), (Fault::IoLosingData, [1])] {
         let (fs, file) = with_file(1);
         file.write_all_at(&[2], 0).unwrap();
@@ -333,7 +333,7 @@ fn tampering_with_a_file_is_not_counted_as_an_operation() {
 }
 
 #[test]
-fn syncs_held_by_a_test_wait_for_release_or_power_loss() {
+fn paused_sync_blocks_until_it_is_resumed_or_power_fails() {
     let (fs, file) = with_file(1);
     for crash in [false, true] {
         fs.hold_syncs();

@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_at_old_positions_do_not_use_the_newest_value_location() {
+    fn old_snapshots_do_not_use_the_location_of_the_newest_value() {
         let index = Index::default();
         let old = Version::put(3, 1, 40, 5);
         let spot = Some(Found::ValueLocation(ValueLocation {
@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn location_of_a_long_value_is_read_from_its_version_record() {
+    fn lookup_returns_the_version_if_its_location_cannot_be_packed() {
         let far = Version::put(1, 1 << 20, 40, 5);
         let without = [
             Version::put(1, 1, 40, 1 << 12),

@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn recorded_smallest_factor_of_the_g2_cofactor_is_correct() {
+    fn smallest_factor_constant_matches_the_g2_cofactor() {
         let cofactor = cofactor();
         let divides = |factor: &u64| (&cofactor % factor).is_zero();
         assert_eq!((2..=10069).find(divides), Some(SMALLEST_FACTOR as u64));
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn random_sum_misses_invalid_points_in_one_of_16_cases() {
+    fn one_random_sum_misses_invalid_points_at_the_expected_rate() {
         let mut random = ark_std::test_rng();
         let small = of_small_order();
         let points = vec![small; 2];
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn subgroup_check_digits_are_below_the_smallest_prime_factor() {
+    fn random_weights_are_below_the_smallest_factor_of_the_cofactor() {
         for points in [129, 3000, 1 << 18, 1 << 28] {
             let window = best_window(points);
             assert!(1 << window < SMALLEST_FACTOR, "{points} points: {window}");

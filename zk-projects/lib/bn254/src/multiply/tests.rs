@@ -94,7 +94,7 @@ fn avx512_multiples_sums_and_differences_match_ark_bn254() {
 }
 
 #[test]
-fn every_point_is_multiplied_with_its_own_number() {
+fn every_point_is_multiplied_by_its_own_scalar() {
     let mut random = ChaCha20Rng::seed_from_u64(3);
     let points = points::<ark_bn254::g1::Config>(300, &mut random);
     let products = multiply(&points, |index| Fr::from(index as u64));

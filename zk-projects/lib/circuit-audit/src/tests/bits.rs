@@ -119,7 +119,7 @@ fn below_r(circuit: &mut Circuit, bits: &[u32]) {
 }
 
 #[test]
-fn bits_of_a_number_proved_below_r_are_unique() {
+fn bit_decomposition_with_a_modulus_check_is_unique() {
     let mut circuit = Circuit::new(&[], &[77]);
     let bits = circuit.bits(&wire(1), 254);
     let comparison = circuit.rows.len();
@@ -146,7 +146,7 @@ fn bits_of_a_number_proved_below_r_are_unique() {
 }
 
 #[test]
-fn sum_of_wires_that_replaces_a_bit_counts_as_a_bit() {
+fn audit_recognises_a_bit_written_as_a_linear_combination() {
     // With `--O2`, circom replaces a bit by a sum of other wires. Here the middle one of five bits is such a sum.
     let mut circuit = Circuit::new(&[19], &[]);
     let bits: Vec<u32> = [1_u8, 1, 0, 1]
@@ -171,7 +171,7 @@ fn sum_of_wires_that_replaces_a_bit_counts_as_a_bit() {
 }
 
 #[test]
-fn value_that_is_a_bit_or_forced_to_zero_counts_as_a_bit() {
+fn audit_recognises_a_bit_that_a_flag_can_force_to_zero() {
     // x (1 - all - x) = 0: if `all` is 1, x is 0; otherwise it is a bit.
     let mut circuit = Circuit::new(&[2], &[0]);
     circuit.make_bit(2);

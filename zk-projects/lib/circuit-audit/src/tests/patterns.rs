@@ -22,7 +22,7 @@ fn choice(selector_is_bit: bool, in_one: bool) -> Report {
 }
 
 #[test]
-fn non_boolean_selector_is_found_in_one_or_two_constraints() {
+fn selector_without_a_bit_constraint_is_reported() {
     for in_one in [true, false] {
         assert!(choice(true, in_one).is_clean());
         let report = choice(false, in_one);
@@ -129,7 +129,7 @@ fn a_constraint_without_wires_is_found() {
 }
 
 #[test]
-fn public_input_after_an_unconstrained_step_is_not_determined() {
+fn underconstrained_public_input_is_not_listed_as_computed() {
     let mut circuit = Circuit::new(&[0], &[5]);
     let power = circuit.fifth_power(&wire(2));
     circuit.values[1] = circuit.values[power as usize];
@@ -142,7 +142,7 @@ fn public_input_after_an_unconstrained_step_is_not_determined() {
 }
 
 #[test]
-fn audit_requires_a_bit_constraint_despite_a_declared_range() {
+fn declared_range_does_not_replace_a_bit_constraint() {
     let mut circuit = Circuit::new(&[1], &[30, 40]);
     circuit.make_bit(1);
     let out = circuit.hint(Fr::from(40_u8));

@@ -56,7 +56,7 @@ fn quotient_of_zero_by_zero_is_not_unique() {
 }
 
 #[test]
-fn zero_test_result_is_unique_and_its_inverse_is_ignored() {
+fn correct_is_zero_gadget_passes_the_audit() {
     for value in [0, 9] {
         let mut circuit = Circuit::new(&[value], &[]);
         let (inverse, out) = circuit.is_zero(&wire(1));
@@ -68,7 +68,7 @@ fn zero_test_result_is_unique_and_its_inverse_is_ignored() {
 }
 
 #[test]
-fn zero_test_without_its_second_constraint_is_found() {
+fn is_zero_gadget_without_its_second_constraint_is_reported() {
     let mut circuit = Circuit::new(&[9], &[]);
     let (inverse, out) = circuit.is_zero(&wire(1));
     assert_eq!(free(&circuit.without(1).audit()), [inverse, out]);
@@ -117,7 +117,7 @@ fn square_root_is_not_unique() {
 }
 
 #[test]
-fn audit_finding_says_that_the_analysis_is_only_first_order() {
+fn finding_explains_the_limits_of_the_analysis() {
     let mut circuit = Circuit::new(&[0], &[]);
     let root = circuit.hint(Fr::zero());
     circuit.assert(wire(root), wire(root), wire(1));

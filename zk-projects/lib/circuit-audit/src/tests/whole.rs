@@ -4,7 +4,7 @@
 use super::*;
 
 #[test]
-fn output_of_a_circom_circuit_is_not_taken_for_an_input() {
+fn audit_distinguishes_circom_outputs_from_inputs() {
     let mut circuit = Circuit::new(&[35, 5], &[7]);
     circuit.assert(wire(2), wire(3), wire(1));
     let mut r1cs = circuit.r1cs();

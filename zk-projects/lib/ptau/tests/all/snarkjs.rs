@@ -17,7 +17,7 @@ fn change_powers(snarkjs: &Snarkjs, from: &str, to: &str, change: impl FnOnce(&m
 }
 
 #[test]
-fn powers_of_tau_with_snarkjs_and_own_contributions_are_valid() {
+fn snarkjs_and_keyproof_can_contribute_to_the_same_powers() {
     let Some(snarkjs) = Snarkjs::installed() else {
         return;
     };

@@ -91,7 +91,7 @@ async fn read_at_a_timestamp_that_was_never_issued_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn former_leader_answers_not_leader_instead_of_a_refusal() {
+async fn former_leader_answers_a_commit_with_a_not_leader_error() {
     let world = World::new();
     let start = world.timestamp().await;
     let refused = world.commit(start, Timestamp(start.0 + 1)).await;

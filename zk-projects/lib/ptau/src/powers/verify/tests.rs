@@ -51,7 +51,7 @@ fn refused_for_point(list: List, index: usize) -> InvalidPowers {
 }
 
 #[test]
-fn points_that_are_not_powers_are_refused_despite_valid_hashes() {
+fn wrong_power_of_tau_is_refused_despite_valid_hashes() {
     for (list, indexes) in [
         (List::TauG1, [2, 6]),
         (List::TauG2, [2, 3]),
@@ -66,7 +66,7 @@ fn points_that_are_not_powers_are_refused_despite_valid_hashes() {
 }
 
 #[test]
-fn powers_of_other_secrets_are_refused_despite_valid_hashes() {
+fn first_powers_must_match_the_last_contribution() {
     for (list, index) in [
         (List::TauG1, 0),
         (List::TauG1, 1),
