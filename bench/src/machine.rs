@@ -83,7 +83,7 @@ fn said(program: &str, arguments: &[&str]) -> String {
     }
 }
 
-/// Returns the commit, and whether there are uncommitted changes in other files than the recorded results of measurements.
+/// Returns the commit, and whether the working tree has changes. Ignores changes to recorded benchmark results.
 fn commit() -> String {
     let commit = said("git", &["rev-parse", "--short=12", "HEAD"]);
     let unchanged = [

@@ -105,8 +105,8 @@ impl Section {
             .collect()
     }
 
-    /// For each run, divides the value of `figure` for the subject `first` by the value for `other`, and returns the median of these ratios. Returns
-    /// `None` if there are no values. A disturbance that slows down both subjects in a run does not change the ratio.
+    /// Returns the median over all runs of the ratio `first / other` for `figure`, or `None` if there are no values. Taking the ratio
+    /// within each run cancels load that slows down both subjects.
     fn ratio(&self, first: &str, other: &str, figure: &str) -> Option<f64> {
         let others = self.values(other, figure);
         let firsts = self.values(first, figure).into_iter();

@@ -20,8 +20,7 @@ use crate::job::{Figures, figures, memory};
 use crate::report;
 use crate::{Result, doing};
 
-/// The measured operation. `repeats` is the number of measured repetitions, of which the median counts. One more repetition runs first and
-/// does not count.
+/// The operation to measure. It runs once to warm up and then `repeats` times; the median is reported.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Write the circuit's key, witness and input files.

@@ -1,5 +1,4 @@
-//! Checks whether the answers that clients got for one key can be explained by operations that took effect one at a time, each between its call and
-//! its answer. [`snapshot`] checks transactions.
+//! A linearizability checker for the history of one key. [`snapshot`] checks transactions for snapshot isolation.
 //!
 //! # What it is
 //!
@@ -56,7 +55,7 @@ pub enum Told {
     Done,
     /// The answer to [`Operation::Get`]: the value, or `None` if there was none.
     Value(Option<i64>),
-    /// The answer to [`Operation::Increment`], the new value; or to [`Operation::Delete`], 1 if the key existed and 0 if not.
+    /// The new value after [`Operation::Increment`], or the number of keys (0 or 1) that [`Operation::Delete`] removed.
     Number(i64),
 }
 

@@ -56,8 +56,7 @@ fn seen(call: &Call) -> Option<(i64, u64)> {
     }
 }
 
-/// Limits the time of an unanswered write if its value was read and has no other writer: the write took effect before the first answer that contains
-/// its value.
+/// Gives an unanswered write an end time: the time at which a read first returned its value. The value must have no other writer.
 fn bound(call: &mut Call, first_seen: &BTreeMap<i64, u64>) {
     if let (Operation::Set(value), None) = (call.operation, call.returned)
         && let Some(&at) = first_seen.get(&value)

@@ -32,7 +32,7 @@ enum Alike {
 struct Taken {
     number: usize,
     before: State,
-    /// True if the search need not try another operation at this place of the order, because this operation never excludes a solution.
+    /// True if backtracking need not try alternatives to this operation.
     only_choice: bool,
 }
 
@@ -120,8 +120,7 @@ impl Search {
         }
     }
 
-    /// Returns an operation that is always right as the next one: a read that can come next and whose answer is the current value. `None` if there is
-    /// no such read.
+    /// Returns a read that can come next and that returned the current value. Choosing it is always safe, because it changes nothing.
     fn harmless(&self) -> Option<Next> {
         self.candidates(END)
             .find(|&number| {
@@ -138,7 +137,7 @@ impl Search {
             })
     }
 
-    /// Returns the first operation that is called after the node `behind` and leads to a new state; [`Next::GoBack`] if there is none.
+    /// Returns the first candidate after node `behind` that leads to an unvisited state, or [`Next::GoBack`].
     fn choice(&mut self, behind: usize) -> Next {
         let candidates: Vec<_> = self.candidates(behind).collect();
         for number in candidates {
@@ -189,15 +188,15 @@ impl Search {
         }
     }
 
-    /// Returns true if an operation remains that reads the current value, and the value is written only once. The search must then not overwrite the
-    /// value yet.
+    /// Returns true if a remaining read needs the current value, so the search must not overwrite it yet. Applies only if all written
+    /// values are unique.
     fn is_still_read(&self) -> bool {
         let left = self.state.and_then(|value| self.reads_left.get(&value));
         left.is_some_and(|&left| left > 0)
     }
 
-    /// Returns true if the search must try this unanswered operation next. It need not try the operation if it has no visible effect now, or if an
-    /// earlier operation of the same kind can come next.
+    /// Returns true if this unanswered operation is worth trying next: it has a visible effect, and it is the earliest candidate of its
+    /// kind.
     fn is_of_use(&self, alike: Alike, number: usize) -> bool {
         let changes_something = match alike {
             Alike::Increment => true,

@@ -52,10 +52,9 @@ pub struct Transaction {
     pub called: u64,
     /// The outcome of the transaction.
     pub fate: Fate,
-    /// Keys that the transaction read but did not write, each with the writer of the version that the transaction read. `None` is the initial
-    /// version.
+    /// Keys that were only read. Each comes with the transaction whose write was read, or `None` for the initial value.
     pub reads: Vec<(u64, Option<Writer>)>,
-    /// Keys that the transaction wrote or tried to write, each with the writer of the version that it read before. `None` is the initial version.
+    /// Keys that the transaction wrote or tried to write. Each comes with the transaction whose write it replaces, or `None` for the initial value.
     pub writes: Vec<(u64, Option<Writer>)>,
 }
 

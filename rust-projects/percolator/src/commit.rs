@@ -36,8 +36,8 @@ use crate::{
     Decided, Fate, Lock, LockKind, MvccReader, Refusal, Request, Result, Timestamp, Write,
 };
 
-/// A request to commit `keys`. The reply is the commit timestamp: `commit_ts`, unless an earlier request already committed the keys, or their
-/// primary, at another timestamp. If the key range `held` contains the primary, the primary must be among `keys` or already committed.
+/// A request to commit `keys`. The reply is the commit timestamp. It differs from `commit_ts` only if an earlier request already committed
+/// the transaction. If the key range `held` contains the primary, the primary must be among `keys` or already committed.
 ///
 /// Refused with [`Refusal::InvalidCommitTs`], [`Refusal::CommitTsExpired`], [`Refusal::LockNotFound`] or [`Refusal::PrimaryNotCommitted`].
 #[derive(Clone, Debug)]
@@ -101,8 +101,8 @@ impl Request for Commit {
     }
 }
 
-/// Returns the commit timestamp of the primary that `lock` names. Returns `None` if the primary is not committed yet, but this request also commits
-/// the primary (`is_with_them`), or the commit is asynchronous. Otherwise refuses to commit `key`.
+/// Checks that `key` may be committed, and returns the primary's commit timestamp if it has one. The primary must be committed, or be part
+/// of this request (`is_with_them`), or be prewritten in an asynchronous commit.
 fn as_primary(
     columns: MvccReader<'_>,
     key: &Bytes,
@@ -176,7 +176,7 @@ pub(crate) fn commit_lock(
     Ok(())
 }
 
-/// Writes the commit record at `commit_ts` for the change that `lock` announces.
+/// Writes the commit record for `lock` at `commit_ts`.
 pub(crate) fn record_commit(
     draft: &mut Draft<'_>,
     key: &Bytes,

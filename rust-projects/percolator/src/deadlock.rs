@@ -39,7 +39,7 @@ pub struct WaitFor {
     pub key: Bytes,
 }
 
-/// The error of a lock request that would cause a deadlock.
+/// The error for a lock request that would cause a deadlock.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "deadlock of {} transactions: transaction {} would wait for transaction {}, which has locked key {:?}",

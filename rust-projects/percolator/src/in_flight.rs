@@ -1,4 +1,4 @@
-//! Recent reads and pending locks: what a commit without a second phase must know.
+//! Tracks recent reads and pending locks, for asynchronous and one-phase commits.
 //!
 //! # What it is
 //!
@@ -173,7 +173,7 @@ mod tests {
         ]
     }
 
-    /// The steps of a reader and a writer, interleaved by a bit mask: a set bit is a step of the reader.
+    /// The state of a reader and a writer whose steps the test interleaves.
     struct Interleaving {
         engine: MemoryEngine,
         in_flight: ConcurrencyManager,

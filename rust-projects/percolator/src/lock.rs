@@ -18,7 +18,7 @@ const HAS_SHORT_VALUE: u8 = 1;
 const HAS_SECONDARIES: u8 = 2;
 const KNOWN_FLAGS: u8 = HAS_SHORT_VALUE | HAS_SECONDARIES;
 
-/// The kind of change that a lock announces.
+/// The kind of change that the transaction will commit on the locked key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LockKind {
     /// Writes a value.
@@ -61,7 +61,7 @@ impl LockKind {
 /// A lock of the transaction that started at `start_ts`. The state of the key `primary` tells whether the transaction is committed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Lock {
-    /// The kind of change that the lock announces.
+    /// The kind of change that the transaction will commit.
     pub kind: LockKind,
     /// Start timestamp; identifies the transaction.
     pub start_ts: Timestamp,
@@ -77,8 +77,8 @@ pub struct Lock {
     pub min_commit_ts: Timestamp,
     /// The value of a put, if it has at most [`crate::SHORT_VALUE_BYTES`] bytes; otherwise `None`.
     pub short_value: Option<Bytes>,
-    /// In an asynchronous commit: all other keys of the transaction if this lock is on the primary, otherwise an empty list. `None` in a two-phase
-    /// commit.
+    /// The secondary keys of an asynchronous commit. Only the primary's lock lists them; other locks have an empty list. `None` in a
+    /// two-phase commit.
     pub secondaries: Option<Vec<Bytes>>,
 }
 
@@ -105,7 +105,7 @@ impl Lock {
         is_expired(self.start_ts, self.ttl_ms, now)
     }
 
-    /// Returns the lock's fields for a client that met it.
+    /// Returns the description of this lock that is sent to clients.
     #[must_use]
     pub fn info(&self, key: &[u8]) -> LockInfo {
         LockInfo {
@@ -183,12 +183,12 @@ impl Lock {
     }
 }
 
-/// The fields of a lock that a client gets when it meets the lock: all except the value.
+/// The description of a lock that is sent to clients. It does not contain the value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LockInfo {
     /// The locked key.
     pub key: Bytes,
-    /// The kind of change that the lock announces.
+    /// The kind of change that the transaction will commit.
     pub kind: LockKind,
     /// The transaction's primary key.
     pub primary: Bytes,
@@ -202,7 +202,7 @@ pub struct LockInfo {
     pub for_update_ts: Timestamp,
     /// Lowest timestamp at which the transaction can commit.
     pub min_commit_ts: Timestamp,
-    /// All other keys of the transaction if the lock is on the primary in an asynchronous commit. `None` in a two-phase commit.
+    /// The secondary keys of an asynchronous commit, listed only in the primary's lock. `None` in a two-phase commit.
     pub secondaries: Option<Vec<Bytes>>,
 }
 

@@ -128,8 +128,8 @@ impl Oracle {
         ts < self.next
     }
 
-    /// Returns the end of the next window, in milliseconds since 1970, if less than half of the current window is left at the time `now_ms`. The
-    /// caller then persists the next window early, so that no request has to wait for it.
+    /// Returns the end of a new window to persist, in milliseconds since 1970. Returns `None` while at least half of the current window is
+    /// left. Renewing early means that requests need not wait for the disk.
     #[must_use]
     pub fn renewal(&self, now_ms: u64) -> Option<u64> {
         let at_ms = now_ms.max(self.next.physical_ms());
@@ -276,7 +276,7 @@ mod tests {
     }
 
     proptest! {
-        /// Clocks jump, and the oracle crashes before a requested window is written, or before it learns that the window was written.
+        /// Includes crashes before a window is written, and crashes between the write and its confirmation.
         #[test]
         fn timestamps_rise_despite_clock_jumps_and_crashes(
             steps in proptest::collection::vec((0..20_000_u64, 1..MAX_BATCH, 0..4_u8), 1..60)

@@ -39,8 +39,8 @@ use crate::{
 
 /// A request for pessimistic locks. The reply has the values of the keys, in the order of `keys`.
 ///
-/// Refused with [`Refusal::Locked`] and all locks met; with [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`], [`Refusal::Prewritten`] or
-/// [`Refusal::Committed`] for the first key to which the reason applies.
+/// Can fail with [`Refusal::Locked`], which lists all conflicting locks. [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`],
+/// [`Refusal::Prewritten`] and [`Refusal::Committed`] name only the first affected key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Acquire {
     /// The keys to lock, each once.
@@ -156,7 +156,7 @@ fn must_be_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) ->
     .into())
 }
 
-/// Locks `key`, or updates `held`, the lock that the transaction already has on the key.
+/// Locks `key`. If the transaction already has a lock on it (`held`), updates that lock.
 fn hold(draft: &mut Draft<'_>, request: &Acquire, key: &Bytes, held: Option<Lock>) {
     let kind = LockKind::Pessimistic;
     let before = held.clone();

@@ -110,8 +110,8 @@ impl Mode {
 
 /// A prewrite request.
 ///
-/// Refused with [`Refusal::Locked`] and all locks met; with [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`] or
-/// [`Refusal::PessimisticLockNotFound`] for the first key to which the reason applies.
+/// Can fail with [`Refusal::Locked`], which lists all conflicting locks. [`Refusal::WriteConflict`], [`Refusal::AlreadyExists`] and
+/// [`Refusal::PessimisticLockNotFound`] name only the first affected key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prewrite {
     /// The keys and their changes, each key once.
@@ -152,7 +152,7 @@ pub struct Prewritten {
     pub committed: Option<Timestamp>,
 }
 
-/// The way in which a prewrite handles one mutation, after it has read the key's lock and records.
+/// The action that a prewrite takes for one key.
 enum Step {
     Write(Option<Lock>),
     Nothing,

@@ -121,7 +121,7 @@ impl Request for Get {
     }
 }
 
-/// A request for the pairs of those `keys` that have a value or a lock, in the order of `keys`.
+/// A request to read several keys. The reply has the order of `keys`, and omits keys that have neither a value nor a lock.
 #[derive(Clone, Debug)]
 pub struct BatchGet {
     /// The keys to read.
@@ -213,7 +213,7 @@ fn read(
     columns.value(key, at.ts).map(Ok)
 }
 
-/// Returns the value that `key` has once `lock`, a put or a delete, is committed.
+/// Returns the value that `key` will have after `lock` is committed.
 fn announced(columns: MvccReader<'_>, key: &[u8], lock: &Lock) -> Result<Option<Bytes>> {
     match (&lock.short_value, lock.kind) {
         (Some(value), _) => Ok(Some(value.clone())),

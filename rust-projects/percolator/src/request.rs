@@ -6,7 +6,7 @@ use bytes::Bytes;
 
 use crate::{ConcurrencyManager, Decided, MvccReader, Refusal, Result, Ticket, Timestamp};
 
-/// The result of [`Request::announce`]: the refusal if the request reads a key that is being locked.
+/// The result of [`Request::announce`]. It is an error if the request reads a key that is being locked.
 pub(crate) type Announced = std::result::Result<(), Refusal>;
 
 /// A request to a store. It is idempotent: it may be retried and may arrive twice.

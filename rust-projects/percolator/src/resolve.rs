@@ -60,9 +60,8 @@ impl Request for Resolve {
     }
 }
 
-/// A request to resolve the locks of a transaction on `keys`, after a client found the transaction rolled back at the primary that one lock names. If
-/// the key range `held` contains the primary that a lock names, this primary decides whether the lock's key is committed or rolled back. Locks whose
-/// primary is still undecided stay.
+/// A request to resolve the locks on `keys` of a transaction that the client believes is rolled back. If a lock's primary is in the range
+/// `held`, the store checks the primary itself, and commits or rolls back the key to match. The lock stays if the primary is undecided.
 ///
 /// The locks of a transaction can name different primaries. If a client never got the reply to its first lock request and chose another primary, the
 /// first lock still names its own key as the primary. The state of that key says nothing about the transaction.
@@ -103,8 +102,8 @@ impl Request for ResolveRolledBack {
     }
 }
 
-/// Returns how the transaction of `lock` ended, according to the primary that `lock` names; `None` if it has not ended. If `held` does not contain
-/// the primary, trusts the request and returns that the transaction was rolled back.
+/// Returns the outcome of the transaction according to the primary of `lock`; `None` if it is undecided. If the primary is outside `held`,
+/// assumes a rollback.
 fn fate_of(columns: MvccReader<'_>, lock: &Lock, held: &KeyRange) -> Result<Option<Fate>> {
     let (primary, start_ts) = (&lock.primary, lock.start_ts);
     if !held.contains(primary) {

@@ -11,9 +11,9 @@
 //! rolled back. If another transaction committed at exactly this timestamp, its record stays and gets a flag for the rollback (bug class P2).
 //!
 //! # Limits
-//! It does not keep every rollback record. A rollback is *not protected* if its lock was found, belongs to an optimistic transaction and is not on
-//! the primary: in this case the prewrite has already arrived, and a delayed copy of the prewrite is refused because of any later record of the key.
-//! The next rollback of the key replaces an unprotected record, so that records do not pile up on a busy key.
+//! Not every rollback record is kept. The record is *unprotected* if the rollback removed an optimistic lock from a secondary key. In this
+//! case, any later record of the key is enough to refuse a delayed copy of the prewrite. The next rollback of the key replaces an
+//! unprotected record, so that records do not pile up on a busy key.
 //!
 //! # How it works
 //!

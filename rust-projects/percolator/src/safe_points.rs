@@ -107,8 +107,8 @@ const FORM: u8 = 1;
 
 /// Encodes and decodes the safe points for storage.
 impl SafePoints {
-    /// Encodes the version of the format, the safe point, and for each service the timestamp that it holds, the time at which this hold ends, and the
-    /// service's name. Numbers are big-endian.
+    /// Encodes the format version, the safe point and the services. Each service has a timestamp, an expiry time and a name. Numbers are
+    /// big-endian.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {
         let mut out = vec![FORM];

@@ -45,8 +45,8 @@ pub enum Secondaries {
 }
 
 impl Secondaries {
-    /// Returns the commit timestamp of the transaction, or `None` if it was rolled back. If all keys are locked, the commit timestamp is the highest
-    /// of their minimum commit timestamps and `others`. `others` is the lowest commit timestamp that the transaction's other keys allow.
+    /// Returns the commit timestamp of the transaction, or `None` if it was rolled back. If all keys are still locked, the result is their
+    /// highest `min_commit_ts`, but at least `others`, which is the minimum for the transaction's remaining keys.
     #[must_use]
     pub fn commit_ts(&self, others: Timestamp) -> Option<Timestamp> {
         match self {

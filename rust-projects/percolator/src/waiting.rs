@@ -65,8 +65,7 @@ impl WaitQueues {
         queue.insert((waiter.start_ts, waiter.ticket), waiter);
     }
 
-    /// Records that `holder` has locked `key`; all requests in the queue now wait for `holder`. Returns the requests that waited for another
-    /// transaction before. Their field `holder` still names that transaction.
+    /// Makes all requests in the queue of `key` wait for the new lock holder. Returns the changed requests as they were before the change.
     pub fn held_by(&mut self, key: &[u8], holder: Timestamp) -> Vec<Waiter> {
         let queue = self.queues.get_mut(key).into_iter();
         let others = queue

@@ -25,7 +25,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// Pause after a failed accept. The usual cause is too many open files, and an immediate retry would fail too.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Limits below those of Redis. These limits and the number of threads limit the memory that clients can make the server use.
+/// Limits on requests, lower than in Redis. Together with the number of threads, they bound the memory used for clients.
 const LIMITS: Limits = Limits {
     max_args: 1 << 10,
     max_arg_bytes: 16 << 20,

@@ -20,7 +20,7 @@ pub struct Server {
     pub snapshot: Option<SnapshotMeta>,
     /// Writes that the disk has not carried out yet.
     pub unsynced: VecDeque<Write>,
-    /// Number of the last write that the disk has carried out; `None` if the core already knows that this write is durable.
+    /// Number of the last durable write, if it has not been reported to the core yet.
     pub untold: Option<WriteNumber>,
     /// Messages that wait until a write is durable.
     pub held: Vec<Outgoing>,

@@ -33,7 +33,7 @@ pub enum Rule {
     NoGap,
 }
 
-/// An event that must happen during a check. Otherwise the check has not tested this event.
+/// An event that a check must reach at least once, to show that the check covers it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Event {
     /// A leader was elected in term 1.
@@ -146,8 +146,8 @@ pub(crate) fn logs_match(a: &Server, b: &Server) -> bool {
     true
 }
 
-/// Returns true if a leader only appended entries to its log in this step. Also returns true if the server was not the leader of the same term before
-/// and after the step.
+/// Checks Leader Append-Only: returns false if a server changed or deleted its log entries while it stayed leader of the same term.
+/// Compaction is allowed.
 pub(crate) fn only_appended(before: &Server, after: &Server) -> bool {
     let led = |server: &Server| {
         (server.core.role() == Role::Leader).then(|| server.core.hard_state().term)

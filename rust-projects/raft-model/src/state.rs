@@ -53,7 +53,7 @@ pub struct Left {
     pub crashes: u8,
     /// Number of messages that may still be delivered twice.
     pub duplicates: u8,
-    /// Number of times that a leader may still send heartbeats although no other event requires them.
+    /// Number of extra heartbeat rounds that leaders may still send.
     pub heartbeats: u8,
     /// Number of reads that clients may still start.
     pub reads: u8,

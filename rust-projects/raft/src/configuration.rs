@@ -92,9 +92,9 @@ impl Configuration {
         self.voters.union(&self.outgoing).copied()
     }
 
-    /// Returns the greatest number that `value` reaches or exceeds for more than half of the voters and, in a joint configuration, also for more than
-    /// half of the old voters. Returns `None` if there are no voters. If `value` returns match indexes, the result is the index that may be
-    /// committed. If it returns times of last contact, a majority has been in contact at the resulting time or later.
+    /// Returns the highest `value` that a majority of the voters has reached, or `None` if there are no voters. A joint configuration needs
+    /// a majority of both the old and the new voters. For example, if `value` returns match indexes, the result is the index that may be
+    /// committed.
     pub fn quorum<T: Ord + Copy>(&self, value: impl Fn(NodeId) -> T) -> Option<T> {
         let of_half = |half: &BTreeSet<NodeId>| {
             let mut values: Vec<_> = half.iter().map(|&node| value(node)).collect();

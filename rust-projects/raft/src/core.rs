@@ -83,10 +83,9 @@ pub struct Start {
 }
 
 impl Start {
-    /// Sets `applied` to the index of `state`, the last entry that the state machine has applied. `configuration` holds the members at `state`. After
-    /// a crash, the state machine may hold a snapshot ([`Outputs::install`]) whose write to the log was lost. In this case, the log does not contain
-    /// the entry `state`, and its entries may contradict the snapshot. This function then deletes all entries, as in section 7, and returns true. The
-    /// caller must also delete the entries on disk before the first write.
+    /// Makes the log consistent with the state machine, whose last applied entry is `state` and whose members are `configuration`. Sets
+    /// `applied`. The log can lack `state` if the server crashed while installing a snapshot ([`Outputs::install`]). In this case, deletes
+    /// all entries (section 7) and returns true. The caller must then delete the entries on disk before the first write.
     #[must_use]
     pub fn reconcile(&mut self, state: LogId, configuration: &Configuration) -> bool {
         self.applied = state.index;
@@ -268,8 +267,7 @@ impl Core {
         }
     }
 
-    /// Returns the outputs of this step. Assigns a number to the step's write, and lets a message be sent at once if the write that it waits for is
-    /// already durable.
+    /// Returns the outputs of this step. Numbers the step's write, and releases messages whose write is already durable.
     fn finish(&mut self) -> Outputs {
         let mut out = std::mem::take(&mut self.out);
         if let Some(write) = &mut out.write {
@@ -340,7 +338,7 @@ impl Core {
         self.write().hard_state = Some(hard_state);
     }
 
-    /// Handles the report that write `number` is durable. Only from now on do the entries and the vote in this write count towards a majority.
+    /// Handles the report that write `number` is durable. Its entries and its vote now count towards a majority.
     fn persisted(&mut self, number: WriteNumber) {
         self.writes.complete(number);
         if let RoleState::Leader(leader) = &mut self.part {
@@ -414,7 +412,7 @@ impl Core {
         self.applied
     }
 
-    /// Returns the committed entries that were not returned to be applied yet, because they are not durable on this server.
+    /// Returns the committed entries that can't be applied yet, because they are not durable on this server.
     pub fn unapplied(&self) -> impl Iterator<Item = &Entry> {
         self.log.range(self.applied + 1, self.committed)
     }

@@ -10,9 +10,9 @@ use crate::reads::{Question, Reads};
 use crate::{HardState, LogId, Message, NodeId, Payload, ReadState, Term};
 
 impl Core {
-    /// Returns whether this server may start an election. It must be a voter in the committed configuration or in a later one: until the removal of a
-    /// server is committed, the removed server may be the only one that can be elected (thesis, 4.2.2). In the highest possible term, no server can
-    /// start an election.
+    /// Returns whether this server may start an election. It must be a voter in the committed configuration or a later one, and its term
+    /// must be below the maximum. A server whose removal is not committed yet may campaign, because it may be the only one that can win
+    /// (thesis, 4.2.2).
     pub(crate) fn may_campaign(&self) -> bool {
         let mut since_commit = self.log.configurations_since(self.committed);
         self.hard_state.term < Term::MAX

@@ -113,7 +113,6 @@ pub struct Outputs {
     /// The result of a proposal, a membership change or a leadership transfer in this step: the id of the last appended entry, or the reason for the
     /// refusal.
     pub proposed: Option<Result<LogId, Refused>>,
-    /// True if the caller should take a new snapshot: a peer needs entries that are compacted, and no existing snapshot is recent enough for the log
-    /// to continue from it.
+    /// True if the caller should take a new snapshot, because a peer needs compacted entries and no snapshot covers them.
     pub snapshot_wanted: bool,
 }

@@ -64,9 +64,8 @@ impl Log {
         self.term_at(id.index) == Some(id.term)
     }
 
-    /// Returns the last entry of this log that another server's log may also contain. `limit` and `term` are the index and the term of one entry in
-    /// the other log. Terms never decrease along a log, so the entries before that one have no later terms (section 5.3, "one RPC per conflicting
-    /// term").
+    /// Returns the last entry whose index is at most `limit` and whose term is at most `term`. After a conflict, this skips all entries
+    /// that can't match the other server's log (section 5.3, "one RPC per conflicting term").
     pub(crate) fn last_possible_match(&self, limit: Index, term: Term) -> LogId {
         // Indexes increase along the log, and terms never decrease, so the possible entries come before all others.
         let possible = |entry: &Entry| entry.id.index <= limit && entry.id.term <= term;

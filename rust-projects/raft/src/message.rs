@@ -60,7 +60,7 @@ pub enum Message {
     AppendReply {
         /// The value of `session` in the leader's message.
         session: u64,
-        /// The follower accepted the entries or the snapshot, or the reason why it did not.
+        /// The follower's answer: success, or a conflict with its log.
         outcome: Appended,
     },
     /// Tells the receiver that the sender is the leader of this term.
@@ -114,7 +114,7 @@ pub enum Appended {
     Conflict {
         /// Index of the entry `previous` in the refused message.
         previous: Index,
-        /// The last entry of the follower's log that the leader's log may also contain. Its index is at most `previous`.
+        /// The follower's last entry that may match the leader's log. Its index is at most `previous`.
         hint: LogId,
     },
 }

@@ -19,8 +19,8 @@ impl Random {
         z ^ (z >> 31)
     }
 
-    /// Returns a random duration from zero up to `limit` (exclusive). If `limit` allows only zero, the generator's state stays the same, so that a
-    /// model without random timeouts has fewer states.
+    /// Returns a random duration from zero up to `limit` (exclusive). Does not advance the generator if the result can only be zero, which
+    /// saves states in model checking.
     pub(crate) fn below(&mut self, limit: Duration) -> Duration {
         let limit = u64::try_from(limit.as_nanos()).unwrap_or(u64::MAX);
         if limit <= 1 {

@@ -134,9 +134,8 @@ impl Core {
         self.tell_commit(|_, _| true);
     }
 
-    /// Sends the commit index to a follower that has acknowledged entries after they were committed, because clients may wait for these entries on
-    /// this follower. `held` is the last index that the follower had acknowledged before. Does nothing if more entries have to be sent: those
-    /// messages contain the commit index.
+    /// Sends the commit index to a follower that acknowledged entries after they were committed, so that its clients need not wait for the
+    /// next heartbeat. `held` is the follower's previous match index. Does nothing while the log has uncommitted entries.
     fn tell_late(&mut self, peer: NodeId, held: Index) {
         if held < self.committed && self.committed == self.log.last().index {
             self.tell_commit(|node, _| node == peer);

@@ -21,7 +21,7 @@ impl Core {
         }
     }
 
-    /// Deletes the entries up to `index` from the log, as far as they are applied.
+    /// Deletes the log entries up to `index`, but keeps entries that are not applied yet.
     pub(crate) fn compact(&mut self, index: Index) {
         let index = index.min(self.applied);
         if index <= self.log.start().index {

@@ -5,8 +5,8 @@ use std::hash::{Hash, Hasher};
 
 use crate::{Index, WriteNumber};
 
-/// The writes that were started, and how far they are durable. Each write remembers the last index that it makes durable. This index decreases when
-/// later entries overwrite entries of the write, so that the completion of an old write does not count for the new entries at the same index.
+/// Tracks pending disk writes, and the last log index that each one makes durable. If entries of a pending write are overwritten, its index
+/// is lowered. Otherwise, completing the old write would mark the new entries as durable.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Writes {
     /// Number of the latest write.

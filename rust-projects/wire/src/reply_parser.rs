@@ -363,7 +363,7 @@ impl ReplyParser {
         Ok(None)
     }
 
-    /// Adds a complete value to the innermost open aggregate, and closes all aggregates that are complete with it. Returns the value if no aggregate
+    /// Adds a value to the innermost open aggregate, and closes the aggregates that are now complete. Returns the reply once no aggregate
     /// is open.
     fn attach(&mut self, mut value: Reply) -> Option<Reply> {
         while let Some(mut frame) = self.open.pop() {
@@ -378,7 +378,7 @@ impl ReplyParser {
         Some(value)
     }
 
-    /// Adds `bytes` to the size of the reply, as soon as their number is declared. Refuses a reply that exceeds the limit.
+    /// Adds an announced length to the size of the reply. Fails if the size exceeds the limit.
     fn promise(&mut self, bytes: usize) -> Result<(), ReplyError> {
         self.reply_bytes = self.reply_bytes.saturating_add(bytes);
         if self.reply_bytes > self.limits.max_reply_bytes {

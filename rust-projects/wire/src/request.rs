@@ -375,7 +375,7 @@ impl RequestParser {
         }
     }
 
-    /// Adds `bytes` to the size of the request, as soon as their number is declared. Refuses a request that exceeds the limit.
+    /// Adds an announced length to the size of the request. Fails if the size exceeds the limit.
     #[inline]
     fn promise(&mut self, bytes: usize) -> Result<(), ProtocolError> {
         self.request_bytes = self.request_bytes.saturating_add(bytes);

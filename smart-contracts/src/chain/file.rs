@@ -20,10 +20,10 @@ const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
 const VERSION: u32 = 1;
 
-/// An error of reading or writing the file of a chain.
+/// Reasons why reading or writing the chain file fails.
 #[derive(Debug, thiserror::Error)]
 pub enum ChainFileError {
-    /// An error of the file system.
+    /// An error from the file system.
     #[error("{}: {error}", path.display())]
     Io {
         /// Path of the file.
@@ -82,8 +82,8 @@ impl Chain {
     ///
     /// # Errors
     ///
-    /// [`ChainFileError::Io`]. The directory then contains the earlier chain, with one exception: if only the final sync of the directory
-    /// failed, it contains the new chain, but after a power cut it may contain the earlier one again.
+    /// [`ChainFileError::Io`]. The directory normally keeps the old chain. If only the final directory sync failed, the new chain is
+    /// visible but may not survive a power cut.
     pub fn save(&self, directory: &Path) -> Result<(), ChainFileError> {
         let path = directory.join(NAME);
         let temporary = directory.join(TEMPORARY);

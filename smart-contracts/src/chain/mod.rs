@@ -82,7 +82,7 @@ pub struct Receipt<T = Bytes> {
     pub created: Address,
 }
 
-/// The error of a transaction that changed no state except the sender's nonce.
+/// Reasons why a transaction fails. A failed transaction changes nothing except the sender's nonce.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The contract reverted.
@@ -194,14 +194,14 @@ impl Chain {
         self.state.insert_account_info(account, info);
     }
 
-    /// Sets the runtime code at an address, for tests that need code that no constructor creates.
+    /// Sets the runtime code at an address without running a constructor, for tests.
     pub fn put_code(&mut self, account: Address, code: Bytes) {
         let code = revm::bytecode::Bytecode::new_raw(code);
         let info = self.info(account).with_code(code);
         self.state.insert_account_info(account, info);
     }
 
-    /// Sets a slot of a contract's storage, for tests of states that need many transactions.
+    /// Sets a storage slot of a contract directly, so that tests can skip many transactions.
     pub fn set_storage(&mut self, account: Address, slot: U256, value: U256) {
         let Ok(()) = self.state.insert_account_storage(account, slot, value);
     }

@@ -169,7 +169,7 @@ fn a_proof_under_another_key_is_rejected() {
 /// Last byte of the address that [`without_precompile`] writes in place of a precompile's address.
 const STAND_IN: u8 = 0x7f;
 
-/// Returns `code` without its calls of `precompile`: each `PUSH1 precompile GAS STATICCALL` calls the address [`STAND_IN`] instead.
+/// Returns a copy of `code` in which all calls of `precompile` go to the address [`STAND_IN`].
 fn without_precompile(code: &Bytes, precompile: u8) -> Bytes {
     let mut code = code.to_vec();
     let call = [0x60, precompile, 0x5a, 0xfa];

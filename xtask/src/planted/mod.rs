@@ -98,7 +98,7 @@ fn see_them_pass(scratch: &Scratch, bugs: &[Bug]) -> Result<(), Error> {
     report(findings)
 }
 
-/// Plants one bug and runs its tests. Returns a message unless all of these tests fail.
+/// Plants one bug and runs its tests. Returns an error message if one of them does not detect the bug.
 fn plant(scratch: &Scratch, bug: &Bug) -> Result<Option<String>, Error> {
     println!("{} {}:", bug.row, bug.name);
     scratch.refresh()?;

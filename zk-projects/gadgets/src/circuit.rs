@@ -57,7 +57,7 @@ impl Variable {
         }
     }
 
-    /// Returns the number with these bits, the lowest first.
+    /// Combines bits into a number, least significant bit first.
     pub(crate) fn of_bits<'a>(bits: impl IntoIterator<Item = &'a Self>) -> Self {
         let (mut number, mut weight) = (Self::constant(Fr::ZERO), Fr::ONE);
         for bit in bits {
@@ -190,7 +190,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn public(&self, value: Fr) -> Result<Variable, SynthesisError> {
         let variable = self.system.new_input_variable(|| Ok(value))?;
         Ok(self.variable(value, variable))
@@ -200,7 +200,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn private(&self, value: Fr) -> Result<Variable, SynthesisError> {
         let variable = self.system.new_witness_variable(|| Ok(value))?;
         Ok(self.variable(value, variable))
@@ -222,7 +222,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn product(&self, a: &Variable, b: &Variable) -> Result<Variable, SynthesisError> {
         match (&a.form, &b.form) {
             (_, Form::Constant) => Ok(a.times(b.value)),
@@ -239,7 +239,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn enforce_product(
         &self,
         a: &Variable,
@@ -257,7 +257,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn enforce_equal(&self, a: &Variable, b: &Variable) -> Result<(), SynthesisError> {
         let zero = Variable::constant(Fr::ZERO);
         self.enforce_product(&a.minus(b), &Variable::constant(Fr::ONE), &zero)
@@ -267,7 +267,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn enforce_boolean(&self, a: &Variable) -> Result<(), SynthesisError> {
         let mut less_one = a.clone();
         less_one.add_constant(-Fr::ONE);
@@ -278,7 +278,7 @@ impl CircuitBuilder {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn enforce_nonzero(&self, a: &Variable) -> Result<(), SynthesisError> {
         let inverse = self.private(a.value.inverse().unwrap_or_default())?;
         self.enforce_product(a, &inverse, &Variable::constant(Fr::ONE))

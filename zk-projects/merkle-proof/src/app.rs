@@ -20,7 +20,7 @@ const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
 /// every storage engine.
 const PIECE: usize = 1 << 12;
 
-/// An error of [`Group`].
+/// An error from [`Group`].
 #[derive(Debug, thiserror::Error)]
 pub enum GroupError {
     /// The store failed.
@@ -35,7 +35,7 @@ pub enum GroupError {
     /// The proof is for a root that the tree never had.
     #[error("public.root: the tree never had this root")]
     UnknownRoot,
-    /// The proof is for another subject (scope) than the one for which the verifier accepts messages now.
+    /// The proof is for a different subject (scope) than the verifier expects.
     #[error("public.scope: the proof is for another subject (scope) than the current one")]
     ForeignScope,
     /// The member has already sent a message for this subject (scope).
@@ -43,7 +43,7 @@ pub enum GroupError {
     NullifierUsed,
 }
 
-/// The error of an invalid line in a file of leaves.
+/// The error for an invalid line in a file of leaves.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("line {line}: {problem}")]
 pub struct LeavesError {

@@ -58,8 +58,8 @@ impl FromStr for Identity {
     }
 }
 
-/// Returns the number that represents a text in a proof: `keccak256(message) % r`. The text is a member's message or, if there is only one
-/// verifier, the subject of the message.
+/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages. With a single verifier, it can also compute the scope
+/// from a subject.
 #[must_use]
 pub fn number_of(message: &[u8]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(message))

@@ -8,7 +8,7 @@
 //!
 //! # What it guarantees
 //!
-//! The page of [`statement`] lists the attacks that the proofs prevent, and how.
+//! The module [`statement`] lists the attacks that the proofs prevent, and how.
 //!
 //! # Limits
 //!
@@ -22,5 +22,5 @@ pub mod statement;
 pub use app::{Group, GroupError, LeavesError, read_leaves};
 pub use identity::Identity;
 pub use statement::{Membership, Private, Public, PublicMembership, PublicValue, ValuePath};
-/// The error of a text that is not a valid identity.
+/// The error for a text that is not a valid identity.
 pub use zk_store::ChecksumTextError;

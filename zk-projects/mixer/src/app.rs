@@ -16,7 +16,7 @@ const DEPOSITS: TreeStore<3> = TreeStore::new("mixer/deposits", TREE);
 /// Storage key of the number of known withdrawals. Directories of earlier versions do not contain this key; the number is then 0.
 const WITHDRAWALS: &[u8] = b"mixer/withdrawals";
 
-/// An error of [`Mixer`].
+/// An error from [`Mixer`].
 #[derive(Debug, thiserror::Error)]
 pub enum MixerError {
     /// The store failed.

@@ -9,7 +9,7 @@
 //!
 //! # What it guarantees
 //!
-//! The page of [`statement`] lists the attacks that the proofs prevent, and how.
+//! The module [`statement`] lists the attacks that the proofs prevent, and how.
 //!
 //! # Limits
 //!
@@ -24,5 +24,5 @@ pub mod statement;
 pub use app::{Mixer, MixerError};
 pub use note::Note;
 pub use statement::{ExtData, Private, Public, Withdraw};
-/// The error of a text that is not a valid note.
+/// The error for a text that is not a valid note.
 pub use zk_store::ChecksumTextError;

@@ -139,7 +139,7 @@ mod tests {
         );
     }
 
-    /// A text with the number r + 1 instead of 1 would be a second text of the same note.
+    /// If r + 1 were accepted in place of 1, the same note would have two encodings.
     #[test]
     fn note_text_with_a_number_outside_the_field_is_refused() {
         let mut note = note();

@@ -58,7 +58,7 @@ impl Cost {
     };
 }
 
-/// An error of the client.
+/// An error from the client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ClientError {
     /// The password is empty.

@@ -7,7 +7,7 @@
 //!
 //! # What it guarantees
 //!
-//! The page of [`statement`] lists the attacks that the proofs prevent, and how.
+//! The module [`statement`] lists the attacks that the proofs prevent, and how.
 //!
 //! # Limits
 //!
@@ -22,5 +22,5 @@ pub mod statement;
 pub use client::{ClientError, Cost, KeyFile, Registration, Secrets};
 pub use registry::{LoginError, Record, Registry};
 pub use statement::{Challenge, Login, Private, Public, user_word};
-/// The error of a text that is not a valid key file.
+/// The error for a text that is not a valid key file.
 pub use zk_store::ChecksumTextError;

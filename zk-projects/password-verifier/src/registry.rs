@@ -33,7 +33,7 @@ pub struct Record {
     pub nonce: u64,
 }
 
-/// An error of [`Registry`].
+/// An error from [`Registry`].
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
     /// The store failed.

@@ -73,8 +73,8 @@ impl Private {
     }
 }
 
-/// Returns the hash that identifies a service's user in contracts: keccak256 over the names of the service and the user, each after its
-/// length in bytes (8 bytes, big-endian). The lengths keep different pairs of names apart.
+/// Returns the user's id in contracts: keccak256 of the service name and the user name. Each name is prefixed with its length (8 bytes,
+/// big-endian), so that different pairs of names have different encodings.
 #[must_use]
 pub fn user_word(service: &str, user: &str) -> Word {
     let mut bytes = Vec::new();

@@ -31,7 +31,7 @@ use ark_ff::{BigInt, PrimeField};
 use serde::de::{Error, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-/// The error of a text that is not a field element.
+/// The error for a text that is not a field element.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {
     /// The text is not a number. A decimal number must not have leading zeros. Hexadecimal numbers are accepted only by [`parse`].
@@ -98,14 +98,14 @@ pub trait Decimal: Sized {
     ///
     /// # Errors
     ///
-    /// Those of the serializer.
+    /// If the serializer fails.
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error>;
 
     /// Reads decimal or hexadecimal strings.
     ///
     /// # Errors
     ///
-    /// Those of the deserializer, and those of [`NumberError`].
+    /// If the deserializer fails, or a number is invalid ([`NumberError`]).
     fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error>;
 }
 
@@ -113,7 +113,7 @@ pub trait Decimal: Sized {
 ///
 /// # Errors
 ///
-/// Those of the serializer.
+/// If the serializer fails.
 pub fn serialize<T: Decimal, S: Serializer>(numbers: &T, serializer: S) -> Result<S::Ok, S::Error> {
     numbers.serialize(serializer)
 }
@@ -122,7 +122,7 @@ pub fn serialize<T: Decimal, S: Serializer>(numbers: &T, serializer: S) -> Resul
 ///
 /// # Errors
 ///
-/// Those of the deserializer, and those of [`NumberError`].
+/// If the deserializer fails, or a number is invalid ([`NumberError`]).
 pub fn deserialize<'de, T: Decimal, D: Deserializer<'de>>(deserializer: D) -> Result<T, D::Error> {
     T::deserialize(deserializer)
 }

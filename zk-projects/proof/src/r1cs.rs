@@ -105,7 +105,7 @@ impl R1cs {
     ///
     /// # Errors
     ///
-    /// Those of arkworks, if the system was synthesised without matrices.
+    /// If the system was synthesised without matrices.
     ///
     /// # Panics
     ///

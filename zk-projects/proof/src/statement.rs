@@ -1,5 +1,4 @@
-//! Statements that can be proved. Each is a type, from which circuit, contract, command line and tests take the order and meaning of the
-//! public inputs.
+//! The trait for statements that can be proved. It defines the public inputs once, for circuit, contract, command line and tests.
 
 use std::fmt;
 
@@ -56,7 +55,7 @@ impl PublicInput {
     }
 }
 
-/// The error of an input that does not satisfy the statement.
+/// The error for an input that does not satisfy the statement.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{field}: {problem}")]
 pub struct InputError {
@@ -117,7 +116,7 @@ pub trait Statement {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     fn synthesize(
         system: &ConstraintSystemRef<Fr>,
         public: &Self::Public,
@@ -149,7 +148,7 @@ impl PrivateInputs {
 ///
 /// # Errors
 ///
-/// Those of its synthesis.
+/// If building the circuit fails.
 pub fn constraints<S: Statement>(
     public: &S::Public,
     private: &S::Private,
@@ -162,7 +161,7 @@ pub fn constraints<S: Statement>(
 ///
 /// # Errors
 ///
-/// Those of `synthesize`.
+/// If `synthesize` fails.
 pub fn constraints_of(
     synthesize: impl FnOnce(&ConstraintSystemRef<Fr>) -> Result<PrivateInputs, SynthesisError>,
 ) -> Result<R1cs, SynthesisError> {
@@ -181,7 +180,7 @@ pub fn constraints_of(
 ///
 /// # Errors
 ///
-/// Those of the statement's synthesis.
+/// If building the circuit fails.
 pub fn witness<S: Statement>(
     public: &S::Public,
     private: &S::Private,
@@ -193,7 +192,7 @@ pub fn witness<S: Statement>(
 ///
 /// # Errors
 ///
-/// Those of `synthesize`.
+/// If `synthesize` fails.
 pub fn witness_of(
     synthesize: impl FnOnce(&ConstraintSystemRef<Fr>) -> Result<PrivateInputs, SynthesisError>,
 ) -> Result<Vec<Fr>, SynthesisError> {

@@ -46,7 +46,7 @@ pub struct Proof {
     pub c: G1Affine,
 }
 
-/// The error of a proof that is not valid.
+/// Reasons why a proof is rejected.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VerifyError {
     /// The number of public inputs is not the number that the key requires.
@@ -78,13 +78,13 @@ pub enum VerifyError {
     Rejected,
 }
 
-/// The error of a key that does not fit a statement.
+/// Reasons why a key cannot verify proofs of a statement.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum VerifierError {
     /// The key must not be used.
     #[error(transparent)]
     Key(#[from] KeyError),
-    /// The key is for another number of public inputs.
+    /// The key is for a different number of public inputs.
     #[error("the key is for {found} public inputs, but {statement} has {expected}")]
     Inputs {
         /// Name of the statement.
@@ -132,7 +132,7 @@ impl Verifier {
     ///
     /// # Errors
     ///
-    /// The key must not be used, or is for another number of public inputs.
+    /// The key must not be used, or is for a different number of public inputs.
     pub fn of_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
         let mut verifier = Self::new(key)?;
         let (found, expected) = (verifier.key.public(), S::PUBLIC_INPUTS.len());

@@ -38,7 +38,7 @@ pub use tree::TreeStore;
 
 use gadgets::merkle::MerkleError;
 
-/// An error of a tree or a set.
+/// An error from a tree or a set.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum StoreError {
     /// The engine failed.

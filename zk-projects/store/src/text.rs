@@ -14,7 +14,7 @@ use zeroize::Zeroizing;
 
 const CHECKSUM_BYTES: usize = 4;
 
-/// The error of an invalid text. It does not contain the text, which may be secret.
+/// The error for an invalid text. It does not contain the text, which may be secret.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ChecksumTextError {
     /// The text does not begin with the expected prefix, which this variant contains.

@@ -9,7 +9,7 @@
 //!
 //! # What it guarantees
 //!
-//! The page of [`statement`] lists the attacks that the proofs prevent, and how.
+//! The module [`statement`] lists the attacks that the proofs prevent, and how.
 //!
 //! # Limits
 //!
@@ -26,5 +26,5 @@ pub use keys::{Address, Keys};
 pub use note::Note;
 pub use statement::{ExtData, Input, JoinSplit, Output, Private, Public};
 pub use wallet::{Event, PreparedTransfer, TransferRequest, Wallet, WalletError};
-/// The error of a text that is not a valid address or seed.
+/// The error for a text that is not a valid address or seed.
 pub use zk_store::ChecksumTextError;

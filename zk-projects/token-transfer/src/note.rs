@@ -107,7 +107,7 @@ pub fn encrypt_note<R: RngCore + CryptoRng>(
     Ok([&point[..], &encrypted].concat())
 }
 
-/// The error of an address whose view key is a point of small order: anyone could read notes for it.
+/// The error for an address whose view key is a point of small order: anyone could read notes for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("the address is not safe: anyone could read notes that are sent to it")]
 pub struct UnsafeAddress;

@@ -94,7 +94,7 @@ impl<S: Store> Transaction<'_, S> {
         mutations
     }
 
-    /// Prewrites all keys. Returns the lowest timestamp at which the keys may be committed, or their commit timestamp if there is no second phase.
+    /// Prewrites all keys and returns the minimum commit timestamp. Without a second phase, this is the final commit timestamp.
     fn prewrite_all(&self, mutations: &[Mutation], mode: &Mode) -> Result<Timestamp, ClientError> {
         let mut commit_ts = match mode {
             Mode::TwoPhases => self.start_ts().next(),
@@ -140,8 +140,8 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Commits the primary, which decides the transaction. A lost request may still be executed at any time, so only a reply makes the outcome
-    /// certain. The reply to any copy of the request is enough, because the store recognises a commit that is already done.
+    /// Commits the primary key, which commits the transaction. The outcome is unknown until a reply arrives, because an unanswered request
+    /// may still be executed. Retries are safe: the store recognises a repeated commit.
     fn commit_primary(&self, primary: &Bytes, start_ts: Timestamp) -> Outcome {
         let mut backoff = self.backoff();
         let mut was_lost = false;
@@ -182,9 +182,8 @@ impl<S: Store> Client<S> {
         }
     }
 
-    /// Returns the outcome of an asynchronous or one-phase commit after a prewrite got an error or no reply. A delayed copy of the prewrite could
-    /// still complete the transaction, and other clients may already treat the transaction as committed. So this client checks the state of all keys,
-    /// as other clients do.
+    /// Finds the outcome of an asynchronous or one-phase commit by checking all keys. This is needed after a prewrite failed or got no
+    /// reply, because a delayed copy of the prewrite can still commit the transaction.
     fn conclude_own(&self, keys: &[Bytes], start_ts: Timestamp, error: ClientError) -> Outcome {
         match self.conclude(keys, start_ts) {
             Ok(Some(commit_ts)) => Outcome::Committed(commit_ts),

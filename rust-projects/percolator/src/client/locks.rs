@@ -19,8 +19,8 @@ enum Settled {
 }
 
 impl<S: Store> Client<S> {
-    /// Resolves `locks`, and waits if the transaction of one of them is alive. Returns the transactions that will commit above `start_ts`, whose
-    /// locks the caller may ignore. A reader passes its `start_ts`; a writer passes [`Timestamp::ZERO`], because it can't ignore a lock.
+    /// Resolves `locks`, and backs off if one of them still blocks the caller. Returns the transactions whose locks the caller may ignore.
+    /// Readers pass their own `start_ts`. Writers can't ignore locks, and pass [`Timestamp::ZERO`].
     pub(super) fn pass(
         &self,
         locks: &[LockInfo],
@@ -99,8 +99,8 @@ impl<S: Store> Client<S> {
         Ok(Settled::Gone)
     }
 
-    /// Decides the outcome of an asynchronous commit from the state of `keys`. Returns the commit timestamp if all keys are locked or committed.
-    /// Returns `None` if a key was rolled back: a key without a lock can't be locked any more.
+    /// Decides the outcome of an asynchronous commit from the state of `keys`. Returns the commit timestamp if all keys are locked or
+    /// committed. Returns `None` if the transaction was rolled back.
     pub(super) fn conclude(
         &self,
         keys: &[Bytes],

@@ -216,7 +216,7 @@ fn first_committer_wins(ends: &[(&Seen, Timestamp)]) -> Result<(), String> {
     Ok(())
 }
 
-/// Checks that each version of a list is the previous version with its writer appended.
+/// Checks that no append was lost: each version of a list must be the previous version plus the id of the transaction that wrote it.
 fn nothing_lost_of_lists(committed: &Committed) -> Result<(), String> {
     for key in (0..LISTS).map(list) {
         let mut before: Option<&Bytes> = None;

@@ -42,7 +42,7 @@ pub(crate) struct Seen {
     pub(crate) to: u64,
     pub(crate) start_ts: Timestamp,
     pub(crate) reads: BTreeMap<Bytes, Option<Bytes>>,
-    /// The value that each locked key had when it was locked.
+    /// The values that the pessimistic lock requests returned.
     pub(crate) locked: BTreeMap<Bytes, Option<Bytes>>,
     pub(crate) writes: BTreeMap<Bytes, Option<Bytes>>,
     pub(crate) told: Told,

@@ -92,7 +92,7 @@ impl<'a> Words<'a> {
         }
     }
 
-    /// Removes `flag` from the words without a name. Returns false if `flag` is not among them.
+    /// Removes `flag` from the positional arguments. Returns false if it is missing.
     fn flag(&mut self, flag: &str) -> bool {
         let before = self.plain.len();
         self.plain.retain(|word| *word != flag);

@@ -110,8 +110,8 @@ impl FaultFs {
             .count()
     }
 
-    /// Returns whether the file at `path` would survive a power loss unchanged: its bytes and its name are synced. If
-    /// there is no file, returns whether its removal is synced.
+    /// Returns whether both the content and the name of the file at `path` are synced. If there is no file, returns whether its removal is
+    /// synced.
     pub fn is_durable(&self, path: &Path) -> bool {
         let state = self.state();
         let synced = |id| state.disk.inode(id).is_synced();

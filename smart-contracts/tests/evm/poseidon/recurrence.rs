@@ -34,7 +34,7 @@ pub(crate) struct Recurrence {
     pub(crate) enter: Matrix,
     /// The number that each partial round adds to the state's first number before the S-box.
     pub(crate) constants: Vec<Fr>,
-    /// The factor by which the S-box's output contributes to the state's first number. It is 1 if the matrix element `m` is a fourth power.
+    /// The weight of the S-box's output in the first state element. It is 1 if the matrix element `m` is a fourth power.
     pub(crate) corner: Fr,
     /// The coefficients `a_i` of the recurrence, by which `z_1` is multiplied.
     pub(crate) old: Vec<Fr>,

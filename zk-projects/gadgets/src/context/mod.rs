@@ -54,13 +54,12 @@ pub fn hash(words: &[Word]) -> Fr {
     Fr::from_be_bytes_mod_order(&keccak(words.as_flattened()))
 }
 
-/// Adds one constraint that contains a public input which no other constraint uses. Without this constraint, a proof for one value of the
-/// input could be valid for other values too. The setup of this project prevents that with a row for each public input; the constraint also
-/// protects keys that other tools create.
+/// Binds the proof to a public input that the circuit does not otherwise use, by adding one constraint. Without it, a proof could be valid
+/// for any value of the input. This project's setup already prevents that, but other tools may not.
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn constrain_unused_input(
     circuit: &CircuitBuilder,
     context: &Variable,

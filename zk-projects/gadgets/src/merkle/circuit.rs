@@ -32,7 +32,7 @@ impl PathVariables {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn allocate<const SIBLINGS: usize>(
         circuit: &CircuitBuilder,
         path: &Path<SIBLINGS>,
@@ -71,7 +71,7 @@ impl PathVariables {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn path_root(
     circuit: &CircuitBuilder,
     leaf: &Variable,

@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! All paths have the same length, so an inner node is never accepted as a leaf. In addition, a statement should compute its leaves with a
-//! hash of another number of inputs than an inner node has, so that no leaf equals an inner node.
+//! hash of a different number of inputs than an inner node has, so that no leaf equals an inner node.
 //!
 //! # Limits
 //!
@@ -75,7 +75,7 @@ pub struct Path<const SIBLINGS: usize> {
     pub siblings: Vec<[Fr; SIBLINGS]>,
 }
 
-/// The error of a failed append, or of a request for the path of a leaf.
+/// Reasons why appending a leaf or reading a path fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MerkleError<E> {
     /// More leaves than the tree can hold.
@@ -105,7 +105,7 @@ pub enum MerkleError<E> {
     Nodes(#[from] E),
 }
 
-/// The error of a path whose shape does not fit the tree.
+/// The error for a path whose shape does not fit the tree.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum PathError {
     /// The path is too short or too long.
@@ -290,7 +290,7 @@ impl<const SIBLINGS: usize> MerkleParams<SIBLINGS> {
 }
 
 impl<const SIBLINGS: usize> Path<SIBLINGS> {
-    /// Returns the root of the tree in which this path leads to `leaf`.
+    /// Computes the root from `leaf` and this path.
     #[must_use]
     pub fn root(&self, leaf: Fr) -> Fr {
         let rows = self.children(leaf);

@@ -24,8 +24,8 @@ use ark_relations::gr1cs::SynthesisError;
 use crate::circuit::{CircuitBuilder, Variable};
 use crate::poseidon::{hash, hash_variables};
 
-/// Returns the first input of a note's nullifier: the text "keyproof nullifier" as a number. Inner nodes of a tree also have four inputs;
-/// their first input is a hash, which cannot be made equal to this number.
+/// Returns the domain tag of note nullifiers: the text "keyproof nullifier" as a number. It separates nullifiers from inner tree nodes,
+/// which are also hashes of four inputs.
 fn tag() -> Fr {
     Fr::from_be_bytes_mod_order(b"keyproof nullifier")
 }
@@ -40,7 +40,7 @@ pub fn scoped(secret: Fr, scope: Fr) -> Fr {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn scoped_variables(
     circuit: &CircuitBuilder,
     secret: &Variable,
@@ -60,7 +60,7 @@ pub fn of_note(secret_key: Fr, commitment: Fr, position: u64) -> Fr {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn of_note_variables(
     circuit: &CircuitBuilder,
     secret_key: &Variable,

@@ -25,7 +25,7 @@ impl Element for Variable {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 ///
 /// # Panics
 ///

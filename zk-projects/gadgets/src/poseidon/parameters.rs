@@ -31,11 +31,11 @@ pub(super) type Dense = Vec<Vec<Fr>>;
 /// are those of the identity matrix.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sparse {
-    /// The factor by which the state's first number contributes to the new first number.
+    /// The top left element of the matrix.
     pub corner: Fr,
-    /// The factors by which the state's other numbers contribute to the new first number.
+    /// The rest of the first row.
     pub row: Vec<Fr>,
-    /// The factors by which the state's first number contributes to the other new numbers.
+    /// The rest of the first column.
     pub column: Vec<Fr>,
 }
 
@@ -98,8 +98,8 @@ fn cauchy(width: usize, grain: &mut Grain) -> Dense {
     }
 }
 
-/// Moves constants to later rounds, so that each partial round keeps only one, and returns the kept ones. `rounds` contains the constants
-/// of the partial rounds and of the full round after them.
+/// Reduces each partial round to one constant by moving the others to the next round. Returns one constant per partial round. `rounds`
+/// holds the constants of the partial rounds and of the next full round.
 fn first_constants(rounds: &mut [Vec<Fr>], matrix: &Dense) -> Vec<Fr> {
     let mut kept = Vec::with_capacity(rounds.len() - 1);
     for round in 0..rounds.len() - 1 {

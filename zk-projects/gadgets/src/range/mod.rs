@@ -45,7 +45,7 @@ pub fn to_bits(number: Fr, count: usize) -> Vec<bool> {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 ///
 /// # Panics
 ///
@@ -71,7 +71,7 @@ pub fn bits(
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn strict_bits(
     circuit: &CircuitBuilder,
     number: &Variable,
@@ -135,7 +135,7 @@ mod tests {
         (0..NUMBER_BITS).map(|bit| integer.get_bit(bit)).collect()
     }
 
-    /// If x is below 2^254 - r, the bits of the integer x + r also sum to x in the field.
+    /// For a small x, the integer x + r also fits in 254 bits and equals x in the field. Its bits must be refused.
     #[test]
     fn bits_of_a_number_outside_the_field_are_refused() {
         let mut last = BigInt([u64::MAX, u64::MAX, u64::MAX, (1 << 62) - 1]);

@@ -35,7 +35,7 @@ impl Word {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn private(circuit: &CircuitBuilder, value: u32) -> Result<Self, SynthesisError> {
         let bits = (0..WORD_BITS).map(|bit| {
             let wire = circuit.private(Fr::from(value >> bit & 1))?;
@@ -80,7 +80,7 @@ impl Word {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn hash_variables(
     circuit: &CircuitBuilder,
     message: &[Word],

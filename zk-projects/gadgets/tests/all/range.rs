@@ -23,7 +23,7 @@ fn range_check_accepts_only_numbers_up_to_the_maximum() {
     }
 }
 
-/// The bits (2, 0), lowest first, represent the number 2, as (0, 1) does. So a bit of value 2 must be refused.
+/// The invalid bits (2, 0) have the same weighted sum as the valid bits (0, 1). Only the bit constraint can refuse them.
 #[test]
 fn bit_with_the_value_two_is_refused() {
     let solved = solve(|circuit| bits(circuit, &circuit.private(Fr::from(4))?, 8));

@@ -27,7 +27,7 @@ pub const G1_BYTES: usize = 2 * NUMBER_BYTES;
 /// Size in bytes of a point of G2 in the Montgomery form and in the uncompressed form.
 pub const G2_BYTES: usize = 4 * NUMBER_BYTES;
 
-/// The error of invalid bytes of a number or point.
+/// The error for invalid bytes of a number or point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
     /// A number is not below its field's modulus.

@@ -93,8 +93,7 @@ impl<'de> Visitor<'de> for Signals {
 struct Values(Vec<Fr>);
 
 impl Values {
-    /// Appends the numbers of `more`. If there is no room, moves all numbers to a larger vector and wipes the old one, which a growing vector
-    /// would not do.
+    /// Appends the numbers of `more`. Grows the vector by hand, so that the old allocation is wiped.
     fn append(&mut self, mut more: Self) {
         let length = self.0.len() + more.0.len();
         if length > self.0.capacity() {

@@ -58,7 +58,7 @@ impl Default for Limits {
     }
 }
 
-/// An error of a witness computation.
+/// An error from a witness computation.
 #[derive(Debug, thiserror::Error)]
 pub enum CircomError {
     /// The file is not a witness program of circom 2.
@@ -76,7 +76,7 @@ pub enum CircomError {
         /// Name of the signal in the input.
         signal: String,
     },
-    /// An input signal has another number of values than the circuit declares.
+    /// An input signal has a different number of values than the circuit declares.
     #[error("{signal}: the circuit takes {expected} values, the input has {found}")]
     Length {
         /// Name of the signal in the input.

@@ -1,4 +1,4 @@
-//! Several products with one known factor: conclusions that hold both if the factor is zero and if it is not.
+//! Case analysis for products that share a factor: a wire is unique if it is unique both when the factor is zero and when it is not.
 //!
 //! A zero test consists of two such products, `x * inverse = 1 - out` and `x * out = 0`. If `x` is zero, the first gives `out = 1`; if not,
 //! the second gives `out = 0`. In both cases `out` is unique. `inverse` is unique only in the second case. In the first it is multiplied by
@@ -13,12 +13,12 @@ use ark_ff::Zero;
 /// Largest number of products with the same factor that are examined together. The limit keeps the time of an audit linear.
 const MAX_PRODUCTS: usize = 64;
 
-/// The wires for which the audit reached a conclusion by examining two cases: a factor is zero, and the factor is not zero.
+/// The result of the case analysis for one factor.
 #[derive(Debug, Default)]
 pub(super) struct Found {
     /// Wires that have only one possible value in both cases.
     pub(super) unique: BTreeSet<u32>,
-    /// Wires that have more than one possible value only if every constraint multiplies them by zero.
+    /// Wires that are free only when all constraints multiply them by zero, so that their value has no effect.
     pub(super) harmless: BTreeSet<u32>,
 }
 

@@ -10,7 +10,7 @@ use super::facts::{Facts, modulus, signed};
 use super::system::{Lc, Relation, System, coefficient, monic};
 use super::unique::Unique;
 
-/// Number of weights that are tried as the weight of the lowest digit.
+/// Maximum number of candidates to try for the weight of the lowest digit.
 const MAX_UNITS: usize = 8;
 
 /// Largest number of wires in a sum that [`are_exclusive`] examines. The limit keeps the time of an audit linear.
@@ -96,7 +96,7 @@ impl OneHot {
     }
 }
 
-/// Returns whether a known sum of the terms has only one solution, because known wires determine which one of the terms can be nonzero.
+/// Returns whether at most one of the terms can be nonzero, and known wires select which. The sum then determines all terms.
 ///
 /// Each wire `x` has a constraint `x (s - k) = 0`. The known sum `s` is the same for all wires, and the constant `k` is different for each
 /// wire, as in the decoder of an index.

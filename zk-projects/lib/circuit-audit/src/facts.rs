@@ -1,4 +1,4 @@
-//! Facts that hold for a wire in every assignment that satisfies the constraints: an upper bound, or that a combination is not zero.
+//! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations that are never zero.
 //!
 //! A wire with the bound 1 is a bit. Bounds follow from `x (x - 1) = 0`, from a product of bits, from a sum of weighted bits below r, and
 //! so on until nothing changes: each constraint bounds the last of its wires that has no bound.
@@ -11,7 +11,7 @@ use num_bigint::{BigInt, BigUint, Sign};
 
 use super::system::{Lc, Relation, System, coefficient, constant, monic};
 
-/// Largest number of bits in a constraint for which all combinations are tried to find the bound of another wire.
+/// Maximum number of bits in a constraint for a brute-force search for a wire's upper bound.
 const TRIED_BITS: usize = 4;
 
 /// The known upper bounds of wires, and the linear combinations that are known to be nonzero.
@@ -209,8 +209,7 @@ fn bound_of_root(relation: &Relation, wire: u32) -> Option<BigUint> {
     greatest_root(polynomial(relation, wire, |_| Fr::zero()))
 }
 
-/// Returns the greatest value that a wire can have in the relation. `bits` are all other wires of the relation, and all their values are
-/// tried.
+/// Finds the upper bound of `wire` by trying all values of `bits`, which are the relation's other wires.
 fn bound_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<BigUint> {
     let mut bound = BigUint::zero();
     for choice in 0_u32..1 << bits.len() {
@@ -228,8 +227,7 @@ fn bound_by_trying(relation: &Relation, wire: u32, bits: &[u32]) -> Option<BigUi
     Some(bound)
 }
 
-/// Returns the greatest root of a polynomial that has one root, or two roots of which one is 0 or 1. Returns `None` for all other
-/// polynomials.
+/// Returns the greatest root of a linear polynomial, or of a quadratic one that has the root 0 or 1. Otherwise returns `None`.
 fn greatest_root([rest, linear, quadratic]: [Fr; 3]) -> Option<BigUint> {
     let root = match quadratic.inverse() {
         None => -rest * linear.inverse()?,

@@ -1,4 +1,4 @@
-//! Local freedom at a witness: directions in which the wires other than the inputs can move while all constraints hold to first order.
+//! Searches for other witnesses near a given one, by linearising the constraints while the inputs stay fixed.
 //!
 //! With the inputs fixed, a small change `v` of the other wires keeps the constraint `(A.w)(B.w) = C.w` to first order exactly if
 //! `(A.w)(B.v) + (B.w)(A.v) - C.v = 0`. These equations are the Jacobian; each vector of its kernel is such a direction. If moreover
@@ -118,7 +118,7 @@ fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool)
     row.into_iter().filter(|(_, k)| !k.is_zero()).collect()
 }
 
-/// Repeatedly removes wires whose value cannot change, because a row contains no other wire. Returns the remaining rows and wires.
+/// Repeatedly removes wires that are alone in a row, because they cannot change. Returns the remaining rows and wires.
 fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u32>) {
     let mut uses: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {

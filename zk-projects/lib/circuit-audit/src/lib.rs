@@ -77,7 +77,7 @@ impl AuditOptions {
     }
 }
 
-/// An error of an audit.
+/// An error from an audit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AuditError {
     /// A constraint refers to a wire or a row that does not exist.
@@ -239,7 +239,7 @@ fn local_freedom(system: &System, unique: &Unique, witness: &[Fr]) -> (LocalSear
     )
 }
 
-/// Changes a finding so that it refers only to wires and constraints of the original constraint system, without those that the audit added.
+/// Rewrites a finding in terms of the original constraint system, without the wires and constraints that the audit added.
 fn in_own_terms(system: &System, finding: &mut Finding) {
     finding.wires.retain(|wire| *wire < system.own_wires);
     for constraint in &mut finding.constraints {

@@ -1,4 +1,4 @@
-//! Searches for faults that are possible although every wire is unique, that is, has only one possible value.
+//! Finds bugs that the uniqueness analysis cannot detect.
 //!
 //! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even if it is neither 0 nor 1. These rules
 //! check how a wire is used.

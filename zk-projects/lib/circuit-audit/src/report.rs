@@ -24,7 +24,7 @@ pub enum FindingKind {
     SelectorNotBoolean,
     /// Weighted bits that can represent both a number and the same number plus r (bug class Z9 in `docs/security.md`).
     WideDecomposition,
-    /// A public input that should follow from the private inputs does not: a wire between them is not constrained (bug class Z8 in
+    /// A public input should be computed from the private inputs, but a step of the computation is not constrained (bug class Z8 in
     /// `docs/security.md`).
     NotComputed,
     /// A declared range that the constraints do not enforce.
@@ -67,7 +67,7 @@ impl Finding {
     }
 }
 
-/// The answer to the question whether every wire has only one possible value if all inputs are fixed.
+/// The audit's conclusion: whether the inputs determine all other wires.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case", tag = "verdict")]
 pub enum Verdict {
@@ -113,7 +113,7 @@ pub struct Report {
     pub wires: u32,
     /// Number of inputs, public and private.
     pub inputs: u32,
-    /// The answer to the question whether the inputs determine all other wires.
+    /// The audit's conclusion: whether the inputs determine all other wires.
     #[serde(flatten)]
     pub verdict: Verdict,
     /// The result of the search for other witnesses near the given one.
@@ -122,8 +122,7 @@ pub struct Report {
     /// Public inputs that the private inputs alone determine, in other words outputs. If a public input should be computed but is missing
     /// here, the prover can choose its value.
     pub computed: BTreeSet<u32>,
-    /// Wires that have more than one possible value only if every constraint multiplies them by zero. An example is the inverse of zero in
-    /// a zero test. Such wires are harmless.
+    /// Harmless hints: wires that are free only when all constraints multiply them by zero. An example is the inverse in an is-zero gadget.
     #[serde(rename = "harmless")]
     pub ignored_hints: BTreeSet<u32>,
     /// The findings, sorted by kind.

@@ -215,7 +215,7 @@ fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, Audi
     Ok(added)
 }
 
-/// Returns the first factor of `a b = 0`, scaled so that its values are 0 and 1, if the factors differ only in scale and constant.
+/// Detects a constraint `a b = 0` that limits a sum of wires to two values. Returns the sum, scaled so that these values are 0 and 1.
 fn two_valued_sum(relation: &Relation) -> Option<Lc> {
     let Relation::Product { a, b, c } = relation else {
         return None;

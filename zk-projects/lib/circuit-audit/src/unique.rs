@@ -25,8 +25,7 @@ use super::facts::Facts;
 use super::system::{Lc, Places, Relation, System, coefficient, constant, monic, sum};
 use super::wide::Chain;
 
-/// A sum is examined only if at most this number of its wires are not yet known to be unique. The limit keeps the time of an audit linear.
-/// Sums of the bits of a number stay below the limit.
+/// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit decompositions stay below the limit.
 const MAX_OPEN: u32 = 512;
 
 /// Number of wires in a constraint that are not yet known to be unique.
@@ -42,7 +41,7 @@ struct Left {
 #[derive(Debug)]
 pub(super) struct Unique {
     known: Vec<bool>,
-    /// Wires that have more than one possible value only if every constraint multiplies them by zero, such as the inverse in a zero test.
+    /// Wires that are free only when all constraints multiply them by zero, such as the inverse in an is-zero gadget.
     pub(super) harmless: BTreeSet<u32>,
 }
 

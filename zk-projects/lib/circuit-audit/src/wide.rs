@@ -1,4 +1,4 @@
-//! Decompositions into as many bits as r has, or more: whether a comparison with r leaves only one solution.
+//! Checks whether a decomposition into 254 or more bits is unique. This requires a comparison with the modulus r.
 //!
 //! 254 bits can represent every number x below 2^254 - r also as x + r. A strict decomposition therefore compares the bits with r - 1. The
 //! audit tests whether the constraints do that. A number above r - 1 has the same highest bits as r - 1, down to a bit that is 1 where r -
@@ -14,8 +14,7 @@ use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, Zero};
 use super::facts::Facts;
 use super::system::{Lc, Relation, System, sum};
 
-/// A bit decomposition: in one constraint, the weight of each bit is twice that of the bit before. The number of bits is at least that of
-/// r, the order of the field.
+/// A decomposition into at least as many bits as the field modulus r has.
 #[derive(Debug)]
 pub(super) struct Chain {
     pub(super) constraint: u32,

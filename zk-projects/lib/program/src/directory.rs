@@ -69,10 +69,10 @@ pub struct ManifestInput {
     pub range: Range,
 }
 
-/// An error of a key directory.
+/// An error from a key directory.
 #[derive(Debug, thiserror::Error)]
 pub enum KeyDirectoryError {
-    /// An error of the operating system.
+    /// An error from the operating system.
     #[error("{}: {source}", path.display())]
     Io {
         /// The file.

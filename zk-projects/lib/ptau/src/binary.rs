@@ -13,7 +13,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-/// The error of a malformed file. Offsets are in bytes from its beginning.
+/// The error for a malformed file. Offsets are in bytes from its beginning.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {problem} (at byte {offset})")]
 pub struct FormatError {
@@ -299,7 +299,7 @@ impl<W: std::io::Write> Writer<W> {
     ///
     /// # Errors
     ///
-    /// Those of `out`.
+    /// If writing fails.
     pub fn new(mut out: W, magic: &str, version: u32, sections: u32) -> std::io::Result<Self> {
         out.write_all(magic.as_bytes())?;
         out.write_all(&version.to_le_bytes())?;
@@ -311,7 +311,7 @@ impl<W: std::io::Write> Writer<W> {
     ///
     /// # Errors
     ///
-    /// Those of `out`.
+    /// If writing fails.
     pub fn begin(&mut self, number: u32, bytes: u64) -> std::io::Result<&mut W> {
         self.out.write_all(&number.to_le_bytes())?;
         self.out.write_all(&bytes.to_le_bytes())?;
@@ -322,7 +322,7 @@ impl<W: std::io::Write> Writer<W> {
     ///
     /// # Errors
     ///
-    /// Those of `out`.
+    /// If writing fails.
     pub fn section(&mut self, number: u32, content: &[u8]) -> std::io::Result<()> {
         self.begin(number, content.len() as u64)?.write_all(content)
     }

@@ -11,14 +11,14 @@ use crate::source::Source;
 use crate::{MAX_POWER, MIN_POWER, random};
 use bn254::curve::Point;
 
-/// log2 of the smallest number of times that a beacon's value is hashed.
+/// Minimum number of hash iterations of a beacon, as a base-2 logarithm.
 pub const MIN_BEACON_LOG2: u32 = 10;
-/// log2 of the largest number of times that a beacon's value is hashed. This takes about a day, for the contributor and for each verifier.
+/// Maximum number of hash iterations of a beacon, as a base-2 logarithm. They take about a day, for the contributor and for each verifier.
 pub const MAX_BEACON_LOG2: u32 = 40;
 /// Longest name of a contributor in characters (UTF-16 units, as snarkjs counts).
 pub const MAX_NAME: usize = 64;
 
-/// An error of creating powers of tau, or of contributing to powers of tau or to a key.
+/// Reasons why a step of a ceremony fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CeremonyError {
     /// The size of the powers of tau is not supported.
@@ -49,7 +49,7 @@ pub enum CeremonyError {
         max = MAX_BEACON_LOG2
     )]
     BeaconIterations {
-        /// log2 of the invalid number of hashes.
+        /// The requested number of iterations, as a base-2 logarithm.
         iterations_log2: u32,
     },
 }

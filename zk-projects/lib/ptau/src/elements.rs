@@ -53,7 +53,7 @@ pub fn read_point<P: Point>(cursor: &mut Cursor<'_>) -> Result<P, FormatError> {
 ///
 /// # Errors
 ///
-/// Those of [`read_point`], for the first invalid point.
+/// The errors of [`read_point`], for the first invalid point.
 pub fn read_points<P: Point>(cursor: &mut Cursor<'_>, count: usize) -> Result<Vec<P>, FormatError> {
     let mut one_by_one = cursor.clone();
     let Some(bytes) = count.checked_mul(P::BYTES) else {
@@ -78,7 +78,7 @@ const CHUNK: usize = 1 << 14;
 ///
 /// # Errors
 ///
-/// Those of `out`.
+/// If writing fails.
 pub fn write_points<P: Point>(points: &[P], out: &mut impl Write) -> io::Result<()> {
     let mut bytes = Vec::with_capacity(points.len().min(CHUNK) * P::BYTES);
     for chunk in points.chunks(CHUNK) {
@@ -95,7 +95,7 @@ pub fn write_points<P: Point>(points: &[P], out: &mut impl Write) -> io::Result<
 ///
 /// # Errors
 ///
-/// Those of the writer.
+/// If writing fails.
 pub fn write_point_section<P: Point>(
     writer: &mut Writer<impl Write>,
     number: u32,

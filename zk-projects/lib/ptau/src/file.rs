@@ -71,7 +71,7 @@ impl List {
         }
     }
 
-    /// Returns log2 of the largest domain for which a file of size 2^`power` contains this list's Lagrange points.
+    /// Returns log2 of the largest domain with Lagrange points of this list, in a file of size 2^`power`.
     #[must_use]
     pub fn largest_domain(self, power: u32) -> u32 {
         match self {
@@ -392,7 +392,7 @@ fn read_contribution(cursor: &mut Cursor<'_>) -> Result<PowersContribution, Form
 ///
 /// # Errors
 ///
-/// Those of `out`, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
+/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
 /// 255 bytes, or more than 2^255 iterations.
 ///
 /// # Panics

@@ -55,8 +55,8 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
     }
 }
 
-/// The circuit accepts neither an inner node as a leaf, nor an empty leaf as a commitment, nor a commitment as a nullifier hash (bug Z15 in
-/// docs/security.md).
+/// The circuit must refuse an inner node used as a leaf, an empty leaf used as a commitment, and a commitment used as a nullifier hash (bug
+/// Z15 in docs/security.md).
 #[test]
 fn inner_nodes_commitments_and_nullifiers_cannot_be_swapped() {
     let note = Note::random(1, [1; 20], &mut StdRng::seed_from_u64(1));

@@ -69,7 +69,7 @@ password/user 2
     );
 }
 
-/// Tests the attacks of an attacker who sees every proof (bug Z18 in docs/security.md).
+/// An attacker who sees every proof must not be able to log in (bug Z18 in docs/security.md).
 #[test]
 fn login_proof_is_accepted_once_and_only_for_its_challenge() {
     let random = &mut StdRng::seed_from_u64(1);

@@ -20,7 +20,7 @@ use crate::key::{KeyError, VerifyingKey};
 use crate::verify::Proof;
 use bn254::curve::{EncodingError, Point};
 
-/// The error of an invalid JSON document.
+/// The error for an invalid JSON document.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{file}: {field}: {problem}")]
 pub struct JsonError {
@@ -56,8 +56,7 @@ pub fn read_document<T: DeserializeOwned>(
     Ok(document)
 }
 
-/// serde's message can contain the value: `invalid type: string "hunter2", expected a list at line 1 column 10`. Keep only the expected
-/// type and the position.
+/// Returns serde's error message without the invalid value, which may be a secret. Keeps the expected type and the position.
 fn without_value(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.rsplit_once(", expected ") {

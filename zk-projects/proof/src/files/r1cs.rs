@@ -175,7 +175,7 @@ fn repeated(row: &[Term]) -> Option<u32> {
 ///
 /// # Errors
 ///
-/// Those of `out`.
+/// If writing fails.
 ///
 /// # Panics
 ///

@@ -51,7 +51,7 @@ pub fn read(bytes: &[u8]) -> Result<Vec<Fr>, FormatError> {
 ///
 /// # Errors
 ///
-/// Those of `out`.
+/// If writing fails.
 ///
 /// # Panics
 ///

@@ -270,7 +270,7 @@ fn read_ceremony(mut cursor: Cursor<'_>) -> Result<Ceremony, FormatError> {
 ///
 /// # Errors
 ///
-/// Those of `out`, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
+/// Write errors, and [`io::ErrorKind::InvalidInput`] for values that do not fit into the format: a name or a beacon value of more than
 /// 255 bytes, or more than 2^255 iterations.
 ///
 /// # Panics

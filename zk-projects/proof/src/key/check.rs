@@ -27,7 +27,7 @@ use ark_ff::One;
 use super::{Coefficient, MatrixName, ProvingKey, VerifyingKey};
 use bn254::curve::{EncodingError, Point};
 
-/// The error of a key that must not be used.
+/// Reasons why a key is unsafe or malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// gamma and delta are the same: no contribution was made, and anyone can forge proofs.
@@ -65,7 +65,7 @@ pub enum KeyError {
     Shape(ShapeError),
 }
 
-/// The error of a key whose parts do not fit together.
+/// Reasons why the sizes of a key's parts are inconsistent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ShapeError {
     /// The list `ic` is empty. It must contain at least the point of the constant 1.

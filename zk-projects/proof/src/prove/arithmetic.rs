@@ -16,8 +16,7 @@ const PARALLEL: usize = 1 << 10;
 /// A domain of n-th roots of unity and its coset: the 2n-th roots that are not n-th roots.
 #[derive(Debug, Clone)]
 pub(super) struct CosetDomain {
-    /// Powers of roots of unity. For each power of two h below n, the elements from index h on are the first h powers of the primitive
-    /// 2h-th root.
+    /// Twiddle factors. For each power of two h below n, `roots[h..2h]` holds the first h powers of the primitive 2h-th root of unity.
     roots: Vec<Fr>,
     /// The inverses of `roots`.
     inverse_roots: Vec<Fr>,
@@ -74,8 +73,8 @@ fn inverse(number: Fr) -> Fr {
         .expect("roots of unity and powers of two are not zero")
 }
 
-/// Returns a table of n numbers: for each power of two h below n, the elements from index h on are the first h powers of `root^(n / 2h)`.
-/// `root` must be a primitive n-th root.
+/// Returns a table of n twiddle factors. For each power of two h below n, `table[h..2h]` holds the first h powers of `root^(n / 2h)`.
+/// `root` must be a primitive n-th root of unity.
 fn powers(root: Fr, n: usize) -> Vec<Fr> {
     let mut table = vec![Fr::ONE; n];
     let (mut half, mut root) = (n / 2, root);

@@ -37,10 +37,10 @@ use crate::verify::{Proof, Verifier, VerifyError};
 use arithmetic::CosetDomain;
 use bn254::msm::{self, MsmTerm, SignedDigits, best_window};
 
-/// The error of a failed proof.
+/// Reasons why proving fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProveError {
-    /// The witness has another number of wires than the key.
+    /// The witness has a different number of wires than the key.
     #[error("the witness has {found} values, but the key's circuit has {expected} wires")]
     Wires {
         /// Number of values in the witness.
@@ -51,7 +51,7 @@ pub enum ProveError {
     /// The witness does not begin with 1, the value of the constant wire.
     #[error("the first value of the witness is not 1")]
     NoConstant,
-    /// The constraints have another number of wires or public inputs than the key.
+    /// The constraints have a different number of wires or public inputs than the key.
     #[error(
         "the constraints do not belong to this key: the number of wires or of public inputs differs"
     )]
@@ -192,8 +192,8 @@ impl Prover {
         }
     }
 
-    /// Returns `sum of w_i L_i + sum of h_i H_i + sum of (r w_i) B_i`. One multi-scalar multiplication computes all three sums, which is
-    /// faster than three.
+    /// Returns `sum of w_i L_i + sum of h_i H_i + sum of (r w_i) B_i`. For speed, a single multi-scalar multiplication computes all three
+    /// sums.
     fn sum_of_c(&self, wires: &[Fr], r: Fr) -> G1Projective {
         let key = &self.key;
         let quotient = self.quotient(wires);
@@ -227,7 +227,7 @@ impl Prover {
         a
     }
 
-    /// Returns the matrix `side` times the witness: one value for each point of the domain.
+    /// Multiplies the matrix `side` by the witness. Returns one value for each point of the domain.
     fn rows(&self, side: MatrixName, wires: &[Fr]) -> Zeroizing<Vec<Fr>> {
         let mut rows = Zeroizing::new(vec![Fr::default(); self.key.domain_size as usize]);
         let terms = self.key.coefficients.iter();

@@ -88,7 +88,7 @@ pub fn hashed_powers(domain: usize) -> usize {
 ///
 /// # Errors
 ///
-/// Those of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and [`SetupError::File`] for a point that is
+/// The errors of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and [`SetupError::File`] for a point that is
 /// not on its curve.
 pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupError> {
     let log2 = domain_log2(r1cs)?;
@@ -126,7 +126,7 @@ pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupErr
 ///
 /// # Errors
 ///
-/// Those of [`domain_log2`].
+/// The errors of [`domain_log2`].
 ///
 /// # Panics
 ///
@@ -186,7 +186,7 @@ fn points_of<P, E: Element<P>>(elements: &[E]) -> Vec<P> {
     E::points(sums.collect())
 }
 
-/// Returns a point for each wire: the sum of the wire's terms, each an element times its coefficient.
+/// Returns one point per wire: the sum of `coefficient * element` over the wire's terms.
 fn of_wires<P, E: Element<P>, I: Iterator<Item = (Fr, E)>>(
     wires: usize,
     terms: impl Fn(usize) -> I + Sync,
@@ -223,7 +223,7 @@ impl Columns {
         Self { entries, starts }
     }
 
-    /// Returns the coefficients of a wire's column, each with the element of `of_row` for its row.
+    /// Returns `(coefficient, of_row[row])` for each entry in the column of `wire`.
     fn column<'a, E: Copy>(
         &'a self,
         wire: usize,

@@ -123,7 +123,7 @@ impl Transcript {
         absorb_contribution(&mut self.0, contribution);
     }
 
-    /// Returns the transcript of the next contribution, with the random point `g1_s` and its product with the secret.
+    /// Returns the transcript hash for the next contribution, whose proof of knowledge has the points `g1_s` and `g1_sx`.
     pub(crate) fn of_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
         let mut hash = self.0.clone();
         absorb(&mut hash, &[g1_s, g1_sx]);

@@ -36,7 +36,7 @@ use ptau::binary::FormatError;
 
 pub use local::{CONTRIBUTOR, insecure_setup, is_insecure};
 
-/// An error of a setup.
+/// An error from a setup.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SetupError {
     /// The circuit has more constraints and public inputs than the largest domain has room for.

@@ -37,7 +37,7 @@ use ptau::ratio::{same_ratio, weights};
 use ptau::source::Source;
 use ptau::{Ptau, random};
 
-/// The error of a key that must not be used.
+/// Reasons why a key fails verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
     /// The initial key cannot be computed.
@@ -68,7 +68,7 @@ pub enum InvalidKey {
     NotOverDelta(&'static str),
 }
 
-/// The error of a contribution to a key.
+/// Reasons why a contribution to a key is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Problem {
     /// An earlier contribution or this contribution's random point was changed afterwards.
@@ -218,8 +218,7 @@ fn first_difference(key: &ProvingKey, start: &ProvingKey) -> Option<&'static str
     .find_map(|(part, same)| (!same).then_some(part))
 }
 
-/// Returns whether each of `points` times delta equals the point with the same index in `at_start`, a list of the initial key. Compares
-/// random linear combinations of the points.
+/// Returns whether `points[i] * delta == at_start[i]` for all i. Checks a random linear combination instead of each point.
 fn is_over_delta<R: RngCore + CryptoRng>(
     points: &[G1Affine],
     at_start: &[G1Affine],

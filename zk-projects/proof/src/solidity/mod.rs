@@ -1,4 +1,4 @@
-//! Solidity source of a verifier for one key, and calls of it as data.
+//! Generates a Solidity verifier for a key, and calldata for the verifier.
 //!
 //! # What it is
 //!
@@ -73,7 +73,7 @@ pub fn origin_word(origin: Origin) -> Word {
     word
 }
 
-/// The error of a key or names that cannot be exported.
+/// Reasons why a verifier contract cannot be exported.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ExportError {
     /// The key must not be used.
@@ -115,7 +115,7 @@ pub fn words(key: &VerifyingKey, origin: Origin) -> Result<Vec<Word>, ExportErro
 ///
 /// # Errors
 ///
-/// Those of [`words`].
+/// The errors of [`words`].
 pub fn key_hash(key: &VerifyingKey) -> Result<Word, ExportError> {
     let words = words(key, Origin::Ceremony)?;
     Ok(Keccak256::digest(words[..words.len() - 1].concat()).into())

@@ -193,7 +193,7 @@ fn exchanged(file: &str, from: &str, to: &str) -> Vec<u8> {
 const R: &str = "21888242871839275222246405745257275088548364400416034343698204186575808495617";
 const Q: &str = "21888242871839275222246405745257275088696311157297823662689037894645226208583";
 
-/// A second text for the same field element would be a second encoding of one nullifier (bug class Z2 in `docs/security.md`).
+/// If numbers were reduced modulo r, one nullifier would have several encodings (bug class Z2 in `docs/security.md`).
 #[test]
 fn public_input_outside_the_field_is_refused_in_json() {
     let read = |number: &str| json::read_public(format!("[\"{number}\"]").as_bytes());

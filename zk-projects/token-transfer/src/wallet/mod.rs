@@ -50,7 +50,7 @@ const RESCAN: &[u8] = b"wallet/rescan";
 
 const PAIRS: TreeStore<3> = TreeStore::new("token/pairs", TREE);
 
-/// An error of [`Wallet`].
+/// An error from [`Wallet`].
 #[derive(Debug, thiserror::Error)]
 pub enum WalletError {
     /// The store failed.
@@ -210,7 +210,7 @@ impl<E: Engine> Wallet<E> {
     }
 
     /// Deletes the list of notes and builds it again from the stored events. If an event cannot be read, nothing is deleted. If the store
-    /// fails later, notes are missing until a rescan succeeds, which [`Self::open`] tries.
+    /// fails later, some notes are missing until [`Self::open`] repeats the rescan.
     ///
     /// # Errors
     ///

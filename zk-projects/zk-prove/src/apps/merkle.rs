@@ -233,8 +233,8 @@ pub(crate) fn leaves_of(path: &Path) -> Result<Vec<Fr>, CliError> {
     read_leaves(text).map_err(CliError::file(path))
 }
 
-/// Creates a group of ten members, one of which sends a message. The contract must refuse a second message of this member on the same
-/// subject, and a different message with the copied proof.
+/// Creates a group of ten members, and sends a message from one of them. The contract must refuse two attacks: a second message on the same
+/// subject, and reuse of the proof for a different message.
 pub(crate) fn demo(devnet: &mut Devnet, _: &Path) -> Result<DemoReport, CliError> {
     let members: Vec<Identity> = (0..10).map(|_| Identity::random(&mut OsRng)).collect();
     let leaves: Vec<Fr> = members.iter().map(Identity::leaf).collect();

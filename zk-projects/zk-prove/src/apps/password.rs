@@ -205,7 +205,7 @@ pub(crate) fn new_key_file(path: &Path) -> Result<KeyFile, CliError> {
     Ok(key)
 }
 
-/// Registers a user and logs in. The contract must refuse the copied proof from another sender, for another action, and a second time.
+/// Registers a user and logs in. The contract must refuse the same proof if the sender or the action differs, or if it is replayed.
 pub(crate) fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport, CliError> {
     let mut service = Service::open(devnet)?;
     let credentials = Credentials {

@@ -106,7 +106,7 @@ impl Change {
         }
     }
 
-    /// Returns the range of bytes that the change alters: for a truncation the bytes cut off, for an extension none.
+    /// Returns the byte range that the change writes or cuts off. The range is empty if the change only extends the file.
     fn extent(&self) -> std::ops::Range<u64> {
         match self {
             Self::Write { offset, data } => *offset..offset + data.len() as u64,
@@ -285,8 +285,8 @@ impl Inode {
         left
     }
 
-    /// Returns `granule` bytes of the file from offset `number * granule` on, as they are after the pending changes
-    /// with the indexes `changes`.
+    /// Returns block `number` of the file, with a block size of `granule` bytes. Applies only the pending changes whose indexes are in
+    /// `changes`.
     fn granule(&self, number: u64, granule: u64, changes: &[usize]) -> Vec<u8> {
         let start = number * granule;
         let mut bytes = vec![0; granule as usize];
@@ -383,8 +383,7 @@ impl Disk {
         id
     }
 
-    /// Makes each path in `change` the name of the given inode, or removes the name if there is no inode. The change is
-    /// atomic if all paths are in the same directory.
+    /// Points each path in `change` to its inode; `None` removes the path. The change is atomic if all paths are in the same directory.
     pub(super) fn rename(&mut self, change: Vec<(PathBuf, Option<InodeId>)>) {
         for (path, target) in &change {
             apply(&mut self.names.cached, path, *target);

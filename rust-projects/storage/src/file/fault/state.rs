@@ -13,7 +13,7 @@ pub(super) struct Rule {
     /// Number of operations that still succeed before the first one fails. Counts only operations for which `matches`
     /// returns true.
     pub(super) skip: u64,
-    /// Number of operations that must still fail, after those that `skip` counts.
+    /// Number of matching operations that fail once `skip` has reached 0.
     pub(super) times: u64,
 }
 

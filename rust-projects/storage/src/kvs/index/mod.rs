@@ -117,9 +117,9 @@ impl Index {
         })
     }
 
-    /// Returns the newest version of `key` at the position that `visible_at` returns. If the leaf has no later version,
-    /// and all values of the leaf are already in their segment files, returns only the location of the value, which is
-    /// faster. `settled` returns the position up to which all batches are in these files.
+    /// Looks up `key` for a reader at position `visible_at()`. `settled()` is the position up to which batches are written to segment
+    /// files. Fast path: if the leaf has no version above either position, returns just the value's location. Otherwise returns the visible
+    /// version.
     pub(super) fn find(
         &self,
         key: &[u8],
@@ -176,8 +176,8 @@ impl Index {
         )
     }
 
-    /// Returns the keys of `range` in the last leaf that can hold keys below `key` (`None`: any key), and the lower
-    /// bound of this leaf unless it is the first one. Skips leaves in which a reader at `seq` finds no value.
+    /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below `key` (`None`: the very last leaf). Also
+    /// returns the leaf's lower bound, or `None` for the first leaf. Skips leaves that have no value at `seq`.
     pub(super) fn leaf_before(
         &self,
         key: Option<&[u8]>,

@@ -172,7 +172,7 @@ impl Entry {
     }
 }
 
-/// The sequence numbers at which readers read, or may start to read.
+/// The sequence numbers that current and future readers can use.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Positions {
     /// The sequence numbers at which open snapshots and scans read, in ascending order.
@@ -182,7 +182,7 @@ pub(crate) struct Positions {
 }
 
 impl Positions {
-    /// Returns whether a reader reads, or may start to read, at a sequence number in `from..until`.
+    /// Returns whether a current or future reader can use a sequence number in `from..until`.
     pub(super) fn any_in(&self, from: Seq, until: Seq) -> bool {
         let first = self.open.partition_point(|&seq| seq < from);
         until > self.visible || self.open.get(first).is_some_and(|&seq| seq < until)

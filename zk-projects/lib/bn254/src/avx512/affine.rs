@@ -94,7 +94,7 @@ impl<K: Packed> AffineX8<K> {
         }
     }
 
-    /// Multiplies the x coordinates by a factor. `number` is 16 times the factor.
+    /// Multiplies the x coordinates by `number`, which must be in the lanes' representation (scaled by 16).
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     pub(crate) unsafe fn stretched(self, number: K::Lanes) -> Self {
@@ -154,7 +154,7 @@ impl<K: Packed> AffineX8<K> {
         }
     }
 
-    /// Returns the sums of equal or opposite points, which are rare. Only the lanes of the mask `lanes` contain sums.
+    /// Adds the points in the mask `lanes` one by one. This is the slow path for equal or opposite points.
     #[cold]
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn plus_one_by_one(self, other: Self, lanes: __mmask8) -> Self {

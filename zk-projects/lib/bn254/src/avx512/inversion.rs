@@ -7,7 +7,7 @@ use zeroize::Zeroize;
 
 use super::lanes::Lanes;
 
-/// Blocks that each need the inverses of eight numbers.
+/// A computation in blocks, each of which needs eight field inversions.
 pub(crate) trait Blocks {
     /// Eight field elements, one in each lane.
     type Lanes: Lanes;
@@ -64,7 +64,7 @@ pub(crate) unsafe fn finish_all<B: Blocks>(blocks: &mut B, steps: &mut [Step<B::
     }
 }
 
-/// Returns the number 1 in each lane, stored as 16, because lanes contain numbers times 16.
+/// Returns the number 1 in each lane, in the lanes' representation (scaled by 16).
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 #[inline]
 pub(crate) unsafe fn scaled_one<L: Lanes>() -> L {

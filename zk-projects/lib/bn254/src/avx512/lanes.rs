@@ -100,8 +100,7 @@ pub trait Lanes: Copy + Zeroize {
     unsafe fn plus(self, other: Self) -> Self;
     /// Returns `self - other + above`, which must be below 8 q. `above` is a multiple of the modulus q, and must be at least `other`.
     unsafe fn minus(self, other: Self, above: Above) -> Self;
-    /// Returns the remainder of each number modulo q. Each number must be below 4 q, or be a product from which at most two numbers below q
-    /// were subtracted.
+    /// Reduces each lane modulo q. The input must be below 4 q, or have the form `product - a - b` with `a` and `b` below q.
     unsafe fn reduce(self) -> Self;
     /// Returns the lanes in which the numbers of `self` and `other` are equal. All numbers must be below the modulus q.
     unsafe fn equal(self, other: Self) -> __mmask8;

@@ -29,12 +29,12 @@ pub(crate) const FEWEST: usize = 32;
 
 /// Number of bits of a digit.
 const WINDOW: usize = 4;
-/// Number of digits for each of the two halves of a factor. A half is below 2^127, so that the last digit has no carry.
+/// Number of digits in each half of a scalar. A half is below 2^127, so the last digit has no carry.
 const WINDOWS: usize = 32;
 /// Number of multiples that are computed for each point: one for each digit from 0 to 8.
 const MULTIPLES: usize = (1 << (WINDOW - 1)) + 1;
 
-/// Multiplies points by numbers.
+/// Multiplies each point by its scalar.
 pub(crate) fn products<C: Split>(_: Ifma, pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     // SAFETY: an `Ifma` is only made where the processor has the instructions.
     unsafe {
@@ -83,7 +83,7 @@ unsafe fn leave<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K
 struct Walk<C: Split> {
     /// The multiples 0, 1, 2 and so on of each point, and of lambda times the point.
     tables: [Vec<C::Wide>; 2],
-    /// The digits of all numbers, the lowest window first. In each window, the first halves of all numbers come before the second halves.
+    /// The digits of all scalars, ordered by window (lowest first), then by half, then by scalar.
     digits: Zeroizing<Vec<i8>>,
     sums: Zeroizing<Vec<AffineX8<C::Wide>>>,
     /// The multiples that the next addition adds to the sums.
@@ -163,8 +163,8 @@ impl<C: Split> Walk<C> {
     }
 }
 
-/// Returns the digits of all numbers, from the lowest window to the highest. In each window, the digits of all first halves come before the
-/// digits of all second halves. The digits of a negative half are negated.
+/// Returns the digits of all scalars, ordered by window (lowest first), then by half, then by scalar. The digits of a negative half are
+/// negated.
 fn digits<C: Split>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<Vec<i8>> {
     let mut digits = Zeroizing::new(vec![0; WINDOWS * 2 * points]);
     for (at, (factor, _)) in pairs.iter().enumerate() {

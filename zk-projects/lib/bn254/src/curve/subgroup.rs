@@ -35,7 +35,7 @@ const SECURITY_BITS: usize = 128;
 /// The smallest prime factor of the cofactor of G2.
 const SMALLEST_FACTOR: usize = 10069;
 
-/// The time that it takes to check whether one sum is in the subgroup, as a number of point additions.
+/// Cost of one subgroup check, measured in point additions.
 const ONE_CHECK: usize = 250;
 
 /// Returns the index of the first point that is not in the subgroup. All points must be on the curve.

@@ -43,8 +43,7 @@ impl<'a, F: PointRepr> PreparedPoints<'a, F> {
     }
 }
 
-/// The sum of all points, each times its digit in one window, before the last additions. The sum is `total + 1 bits[0] + 2 bits[1] + 4
-/// bits[2] + ...`
+/// The result of one window, in parts that still must be added: `total + 1 bits[0] + 2 bits[1] + 4 bits[2] + ...`
 pub(super) struct WindowSum<P: SWCurveConfig> {
     total: Affine<P>,
     bits: Vec<Affine<P>>,
@@ -62,7 +61,7 @@ impl<P: SWCurveConfig> WindowSum<P> {
     }
 }
 
-/// Returns for each window in `windows` the sum of all points, each times its digit.
+/// Returns the sum of `digit * point` over all points, for each window in `windows`.
 pub(super) fn window_sums<F: PointRepr>(
     processor: F::Processor,
     parts: &[PreparedPoints<'_, F>],

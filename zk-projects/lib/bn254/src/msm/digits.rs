@@ -1,4 +1,4 @@
-//! Numbers as signed digits.
+//! Splits scalars into signed digits.
 
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
@@ -82,13 +82,13 @@ impl SignedDigits {
         self.windows
     }
 
-    /// Returns how many numbers there are.
+    /// Returns the number of scalars.
     #[must_use]
     pub fn len(&self) -> usize {
         self.len
     }
 
-    /// Returns whether there are no numbers.
+    /// Returns whether there are no scalars.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.len == 0

@@ -1,4 +1,4 @@
-//! Multi-scalar multiplication (MSM): sums of many points, each times a number. A prover spends most of its time here.
+//! Multi-scalar multiplication (MSM): the sum of `scalar * point` over many points. A prover spends most of its time here.
 //!
 //! The algorithm is Pippenger's bucket method with signed digits: each number is split into windows of a few bits. For each window the
 //! points are sorted into buckets by their digit, every bucket is added up, and the sums are weighted by their digits. [Bernstein, Doumen,
@@ -38,7 +38,7 @@ use buckets::{PreparedPoints, WindowSum};
 pub use backend::{Backend, Curve};
 pub use digits::{SignedDigits, best_window};
 
-/// A list of points, and the digits of the number for each point.
+/// A list of points, and their scalars as signed digits.
 #[derive(Debug)]
 pub struct MsmTerm<'a, P: SWCurveConfig> {
     points: &'a [Affine<P>],
@@ -46,14 +46,14 @@ pub struct MsmTerm<'a, P: SWCurveConfig> {
 }
 
 impl<'a, P: SWCurveConfig> MsmTerm<'a, P> {
-    /// Combines points with the digits of their numbers.
+    /// Pairs points with their scalars.
     #[must_use]
     pub fn new(points: &'a [Affine<P>], digits: &'a SignedDigits) -> Self {
         Self { points, digits }
     }
 }
 
-/// Returns the sum of the points of all parts, each point times its number.
+/// Returns the sum of `scalar * point` over the points of all parts.
 ///
 /// # Panics
 ///
@@ -91,7 +91,7 @@ pub fn sum_with<P: Curve>(backend: Backend, parts: &[MsmTerm<'_, P>]) -> Project
     sum
 }
 
-/// Returns for each window the sum of all points, each times its digit.
+/// Returns the sum of `digit * point` over all points, for each window.
 ///
 /// # Panics
 ///
@@ -145,7 +145,7 @@ fn windows_in<F: PointRepr>(
     sums.into_iter().flatten().collect()
 }
 
-/// Returns the sum of all points, each times its number.
+/// Returns the sum of `scalar * point` over all points.
 ///
 /// # Panics
 ///
@@ -164,7 +164,7 @@ mod tests {
 
     use super::*;
 
-    /// Returns points of which many are equal, opposite or infinity, and numbers of which many are small.
+    /// Returns test data with many special cases: equal points, opposite points, infinity and small scalars.
     fn crowded<P>(count: usize, random: &mut impl Rng) -> (Vec<Affine<P>>, Vec<Fr>)
     where
         P: SWCurveConfig<ScalarField = Fr>,

@@ -25,12 +25,12 @@ use zeroize::Zeroize;
 use crate::avx512::products as avx512;
 use crate::msm::{Backend, Curve};
 
-/// A curve with an endomorphism that splits numbers.
+/// A curve with a GLV endomorphism, which allows splitting a scalar into two short halves.
 pub trait Split: Curve + GLVConfig {}
 
 impl<C: Curve + GLVConfig> Split for C {}
 
-/// A number that is split into two halves for multiplications in G1 or in G2.
+/// A scalar, split into two halves for GLV multiplication in G1 or G2.
 #[derive(Clone, Copy, Zeroize)]
 pub struct Factor {
     /// For each half: true if it is negative, and its absolute value, which is below 2^127.
@@ -65,7 +65,7 @@ impl Factor {
     }
 }
 
-/// Multiplies points by numbers. Many products together are faster, because they share inversions.
+/// Multiplies each point by its scalar. Many products together are faster, because they share inversions.
 #[must_use]
 pub fn products<C: Split>(pairs: &[(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     products_with(Backend::best(), pairs)

@@ -1,4 +1,4 @@
-//! Computes one product after the other, on any processor: one sequence of doublings for both halves, with a window over signed digits.
+//! Portable scalar multiplication, one point at a time. Both halves of a scalar use signed digits and share one sequence of doublings.
 //!
 //! ```text
 //! k0  = ...0 0 0 -3 0 0 0 0 5     at most one of four neighbouring digits is not zero; P, 3 P, 5 P, 7 P are computed first
@@ -21,7 +21,7 @@ const MULTIPLES: usize = 1 << (WINDOW - 2);
 /// Number of digits for each of the two halves of a factor: 128 bits and a carry.
 const DIGITS: usize = 129;
 
-/// Multiplies points by numbers.
+/// Multiplies each point by its scalar.
 pub(super) fn products<C: Split>(pairs: &[&(Factor, Affine<C>)]) -> Vec<Affine<C>> {
     let mut multiples = Vec::with_capacity(pairs.len() * MULTIPLES);
     for (_, point) in pairs {

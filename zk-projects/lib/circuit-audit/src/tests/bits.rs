@@ -104,8 +104,7 @@ fn carries_of_a_sum_are_unique() {
     assert!(circuit.audit().is_clean());
 }
 
-/// Constrains bits, the lowest first, to a number that is not above r - 1. `all` is the product of the higher bits at which r - 1 has a 1:
-/// while it is 1, a bit must be 0 where r - 1 has a 0.
+/// Constrains `bits` (lowest first) to represent a number below r.
 fn below_r(circuit: &mut Circuit, bits: &[u32]) {
     let limit = BigUint::from(Fr::MODULUS) - 1_u8;
     let mut all = one();

@@ -1,4 +1,4 @@
-//! Tests of faults that are possible although every wire is unique, that is, has only one possible value.
+//! Tests of bugs that the uniqueness analysis cannot detect.
 
 use super::*;
 

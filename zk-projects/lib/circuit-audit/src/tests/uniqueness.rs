@@ -161,8 +161,7 @@ fn random_circuit(random: &mut ChaCha12Rng) -> R1cs {
     circuit.r1cs()
 }
 
-/// Returns two assignments of small numbers that satisfy the constraints and have the same inputs, but differ at a wire that is not in
-/// `excused`.
+/// Searches by brute force for two valid witnesses with the same inputs. Ignores differences in the `excused` wires.
 fn two_answers(r1cs: &R1cs, excused: &BTreeSet<u32>) -> Option<[Vec<Fr>; 2]> {
     let mut answers: BTreeMap<Vec<Fr>, Vec<Fr>> = BTreeMap::new();
     for choice in 0..4_usize.pow(5) {

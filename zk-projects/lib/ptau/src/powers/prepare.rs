@@ -32,7 +32,7 @@ use crate::{List, Ptau};
 use bn254::curve::Point;
 use bn254::multiply::{Factor, Split, products, sums_and_differences};
 
-/// An error of [`prepare`].
+/// An error from [`prepare`].
 #[derive(Debug, thiserror::Error)]
 pub enum PrepareError {
     /// The file's points cannot be read.
@@ -93,8 +93,8 @@ where
 /// The data from which the Lagrange points of one list are computed, for domains of all sizes.
 struct Transform<C: Split> {
     largest_log2: u32,
-    /// The powers, each divided by the size of the largest domain. The file has one power of tau in G1 less than this domain needs; the
-    /// identity takes the place of the missing power.
+    /// The powers, each divided by the size of the largest domain. In G1, this domain needs one more power of tau than the file has, so the
+    /// list is padded with the identity.
     divided: Vec<Affine<C>>,
     /// `w^-j` for j below half the size of the largest domain, where w is this domain's root of unity.
     factors: Vec<Factor>,

@@ -20,7 +20,7 @@ use bn254::curve::Point;
 use bn254::msm::msm;
 use bn254::multiply::Split;
 
-/// The error of powers of tau that must not be used.
+/// Reasons why powers of tau fail verification.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPowers {
     /// A point cannot be read.
@@ -60,10 +60,10 @@ pub enum InvalidPowers {
     /// beta in G2 does not match the secrets after the last contribution.
     #[error("beta in G2 does not match the last contribution")]
     BetaG2,
-    /// The hash that the last contribution records for its response does not match the file's points.
+    /// The response hash of the last contribution does not match the file's points.
     #[error("the response hash of the last contribution does not match the points in the file")]
     Response,
-    /// The challenge that the last contribution records for the next contribution does not match the file's points.
+    /// The next challenge, as recorded in the last contribution, does not match the file's points.
     #[error("the challenge hash of the last contribution does not match the points in the file")]
     Challenge,
     /// The Lagrange points do not belong to the powers.
@@ -97,7 +97,7 @@ impl Secret {
     }
 }
 
-/// The error of a contribution to powers of tau.
+/// Reasons why a contribution to powers of tau is invalid.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PowersProblem {
     /// A point of G2 is on the curve, but not in the subgroup of prime order.
@@ -341,10 +341,9 @@ fn shifted<C: Split, R: RngCore + CryptoRng>(
     (sum(&points[..points.len() - 1]), sum(&points[1..]))
 }
 
-/// Returns the power of tau that follows the last one in the file, from the largest domain's Lagrange points. That domain needs one power
-/// more than the file has: snarkjs uses the identity instead of this power or, in a file that was truncated from a larger ceremony, the
-/// true power. The power is the sum of the Lagrange points times the values of X^(size - 1). If any other value were accepted, an attacker
-/// could turn proofs into proofs of other public inputs.
+/// Recovers one extra power of tau from the Lagrange points of the largest domain, and checks it. That domain needs one more power than the
+/// file has. snarkjs uses the identity for it, or the true power if the file was truncated from a larger ceremony. Any other value is
+/// refused, because it would let an attacker change the public inputs of a proof.
 fn next_power(
     ptau: &Ptau<'_>,
     powers: &[G1Affine],

@@ -58,7 +58,7 @@ fn powers_of_tau_with_any_changed_point_are_refused() {
     assert_eq!(error, InvalidPowers::Response);
 }
 
-/// The hashes over the points of a truncated file cannot be checked, so a file must not be able to pretend that it was truncated.
+/// Verification skips the hashes of a truncated file, so a false claim of truncation must be detected.
 #[test]
 fn powers_file_with_a_false_original_size_is_refused() {
     let powers = three_contributions();
@@ -97,9 +97,8 @@ fn any_changed_lagrange_point_is_refused() {
     assert_eq!(at, file.len());
 }
 
-/// The file lacks the power of tau for the highest coefficient of the largest domain. If a change that affects only this coefficient were
-/// accepted, the person who prepared the file could turn proofs into proofs of other public inputs. The test adds `w^i R` to Lagrange point
-/// i, where R is any point.
+/// The test adds `w^i R` to Lagrange point i, for some point R. This changes only the highest coefficient, for which the file has no power
+/// of tau. Accepting the change would let the person who prepared the file change the public inputs of proofs.
 #[test]
 fn lagrange_points_with_a_changed_top_coefficient_are_refused() {
     let file = golden("prepared.ptau");

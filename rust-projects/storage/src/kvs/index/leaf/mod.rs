@@ -49,7 +49,7 @@ const ROOM: usize = LEAF_MAX / 4;
 const RECORD: usize = 4;
 /// Maximum length of a key that is stored inside the leaf, in bytes. A longer key has its own allocation.
 const INLINE_KEY: usize = 64;
-/// The stored key length that marks a key with its own allocation.
+/// Special key length which means that the key is stored outside the leaf.
 const LONG: u64 = 0xffff;
 /// Number of bits for the position of a record in a leaf. Enough for `LEAF_MAX` keys, each with one version per open
 /// snapshot.
@@ -89,7 +89,7 @@ pub(crate) struct Leaf {
     came: [AtomicU8; LEAF_MAX],
 }
 
-/// The error of a change for which the leaf has no room. The caller must replace the leaf first.
+/// The error for a change for which the leaf has no room. The caller must replace the leaf first.
 #[derive(Debug)]
 pub(super) struct Full;
 
@@ -197,8 +197,8 @@ impl Leaf {
         None
     }
 
-    /// Returns the location of the newest value of a key with this fingerprint, which may not be the key that the
-    /// caller looks for. `None` if there is no such location, or if the leaf has versions newer than `seq`.
+    /// Returns the location of the newest value for a fingerprint. The caller must verify the key, because fingerprints can collide.
+    /// Returns `None` if no location is stored, or if the leaf has versions newer than `seq`.
     pub(super) fn spot(&self, print: u32, seq: Seq) -> Option<ValueLocation> {
         for at in probe(print) {
             let cell = &self.cells[at];
@@ -293,8 +293,7 @@ impl Leaf {
         std::iter::successors(Some(record), |&record| self.links(record).older)
     }
 
-    /// Returns the older versions of a key that readers at `positions` can see, newest first. `newest` is the record of
-    /// the key's newest version, which is left out.
+    /// Returns the versions older than `newest` that readers at `positions` can still see, newest first.
     fn seen<'a>(
         &'a self,
         newest: At,
@@ -392,8 +391,7 @@ impl Leaf {
         Ok(())
     }
 
-    /// Shows `record`, which is completely written, to readers as the newest record of its key. `at` is the index of
-    /// the key's hash table cell.
+    /// Makes `record` visible to readers as the newest record of hash table cell `at`. The record must be completely written.
     fn publish(&self, at: usize, print: u32, record: At, version: Version) {
         // Keep the order of these stores, because [`Leaf::shows_nothing`] and [`Leaf::spot`] read the fields without a
         // lock.

@@ -13,8 +13,8 @@ use crate::KeyRange;
 pub(super) struct Ordered {
     /// Number of keys in the leaf when the order was computed.
     count: u32,
-    /// For each key, the index of its hash table cell and one of its records. The key can be read from any of its
-    /// records; the cell refers to the newest one.
+    /// For each key: the index of its hash table cell, and a record from which the key can be read. This record may be outdated; the cell
+    /// has the newest one.
     cells: Box<[(u8, At)]>,
 }
 
