@@ -199,3 +199,29 @@ fn one_failed_sync_loses_no_successful_write() {
 fn one_disk_full_error_loses_no_successful_write() {
     fail_each(Fault::NoSpace);
 }
+
+#[cfg(target_os = "linux")]
+#[test]
+fn many_segments_do_not_use_up_the_open_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().canonicalize().unwrap();
+    let options = storage::kvs::Options {
+        segment_bytes: 100,
+        background: false,
+        ..storage::kvs::Options::small()
+    };
+    let check = |engine: LogEngine| {
+        assert!(engine.stats().segments >= 160);
+        assert_eq!(support::content(&engine).len(), 160);
+        let links = std::fs::read_dir("/proc/self/fd").unwrap();
+        let targets = links.filter_map(|link| link.unwrap().path().read_link().ok());
+        let open = targets.filter(|file| file.starts_with(&path)).count();
+        assert!(open < 135, "{open} files are open");
+    };
+    let engine = LogEngine::open(&path, options.clone()).unwrap();
+    for key in 0..160 {
+        engine.put(&[key], &[key; 100]).unwrap();
+    }
+    check(engine);
+    check(LogEngine::open(&path, options).unwrap());
+}

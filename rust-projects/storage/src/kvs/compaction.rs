@@ -5,8 +5,8 @@
 //!    output file, which is synced and only then gets its name.
 //! 2. *Publish*: each copied version gets its new location in the index, but only if the key still has exactly this
 //!    version at its old location. This happens under the writer's lock, in slices and without I/O.
-//! 3. *Remove*: the victims leave the set of segments, then their files are deleted. Readers that hold a victim keep
-//!    its file open. If the removal fails, it is tried again before the next compaction; nothing is copied a second
+//! 3. *Remove*: the victims leave the set of segments, then their files are deleted. A reader that misses a file looks
+//!    its key up again. If the removal fails, it is tried again before the next compaction; nothing is copied a second
 //!    time. If the sync after the removal fails, the engine is poisoned.
 //! 4. *Settle*: once the removal is durable, the index no longer counts the stale records that were in the victims. A
 //!    tombstone that no longer hides a record is dropped.
@@ -276,6 +276,8 @@ impl EngineInner {
             *lock(&segment.pinned_by) = self.snapshots.oldest();
         }
         self.segments.insert(&segment);
+        self.segments
+            .limit_open_files(&segment, &self.options.files);
         for slice in plan.moves.chunks(PUBLISH_SLICE) {
             let _writer = lock(&self.writer);
             for Move { key, from, to } in slice {

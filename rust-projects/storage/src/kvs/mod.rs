@@ -120,7 +120,7 @@ impl LogEngine {
         files.create_dir_all(dir)?;
         let dir_lock = files.lock_dir(dir)?;
         claim(&*files, dir)?;
-        let mut recovered = recover(&*files, dir)?;
+        let mut recovered = recover(&files, dir)?;
         recovered.recovery.took = began.elapsed();
         let reserve = Reserve::new(&files, dir, options.reserve_bytes);
         let active = active_segment(dir, &options, &mut recovered)?;

@@ -49,10 +49,10 @@ impl EngineInner {
 
     /// Returns the value at `spot`; `None` if the caller must look up the full version of `key` to find its value.
     fn fetch_spot(&self, key: &[u8], spot: ValueLocation) -> Result<Option<Bytes>> {
-        let read = self.segments.with(spot.segment, |segment| {
+        let read = self.segments.read(spot.segment, |segment| {
             self.cache.read_spot(segment, key, spot)
         });
-        Ok(read.transpose()?.flatten())
+        Ok(read?.flatten())
     }
 
     /// Returns the value of `version`; `None` if compaction has moved the record and removed the segment.
@@ -63,10 +63,9 @@ impl EngineInner {
         {
             return Ok(Some(value));
         }
-        let read = self.segments.with(version.segment, |segment| {
+        self.segments.read(version.segment, |segment| {
             self.cache.read_value(segment, key, version)
-        });
-        read.transpose()
+        })
     }
 }
 
@@ -310,6 +309,19 @@ mod tests {
         let error = shared.get(b"key", || shared.visible()).unwrap_err();
         assert!(matches!(error, Error::Corrupt { .. }), "{error}");
         assert_eq!(shared.get(b"other", || shared.visible()).unwrap(), None);
+    }
+
+    #[test]
+    fn segment_that_is_removed_during_a_read_is_not_an_error() {
+        let engine = open();
+        let (segments, files) = (&engine.shared.segments, &engine.shared.options.files);
+        let read = segments.read(1, |segment| {
+            segment.close_file(files);
+            segments.remove(1);
+            files.remove(&segment.path).unwrap();
+            segment.read_all()
+        });
+        assert_eq!(read.unwrap(), None);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use super::format::{HEADER_LEN, Header, SegmentKind};
 use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
-use super::segment::{self, Damage, Segment, segment_id};
+use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
 use super::shared::{RangeDeletion, put_len, tombstone_len};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
@@ -41,7 +41,8 @@ pub(super) struct Recovered {
 }
 
 /// Reads the segments of `dir`. The caller holds the directory's lock.
-pub(super) fn recover(files: &dyn FileSystem, dir: &Path) -> Result<Recovered> {
+pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<Recovered> {
+    let files = &**file_system;
     let paths = clean_up(files, dir)?;
     let headers = paths
         .iter()
@@ -59,6 +60,9 @@ pub(super) fn recover(files: &dyn FileSystem, dir: &Path) -> Result<Recovered> {
     for ((id, path), header) in paths.iter().zip(&headers) {
         let is_tail = tails.contains(id);
         let opened = open_segment(files, path, *header, is_tail, &mut recovery)?;
+        if !is_tail && paths.len() - segments.len() > MAX_OPEN_FILES {
+            opened.0.close_file(file_system);
+        }
         segments.push(Arc::new(opened.0));
         hints.push(opened.1);
     }

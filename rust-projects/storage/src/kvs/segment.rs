@@ -19,12 +19,24 @@ use crate::{Error, Result, Seq};
 pub use crate::log::Damage;
 pub(super) use crate::log::{segment_id, segment_path, temporary_path};
 
-/// An open segment. After its file was removed it stays readable while a reader holds it.
+/// Maximum number of complete segments whose files stay open. The file of any further segment is opened for each read,
+/// so that a large store does not reach the limit on open files.
+pub(super) const MAX_OPEN_FILES: usize = 128;
+
+/// The access to the file of a segment.
+#[derive(Debug)]
+enum Handle {
+    Open(Arc<dyn File>),
+    /// Each read opens the file in this file system.
+    Closed(Arc<dyn FileSystem>),
+}
+
+/// A segment of an open engine.
 #[derive(Debug)]
 pub(super) struct Segment {
     pub(super) header: Header,
     pub(super) path: PathBuf,
-    file: Arc<dyn File>,
+    handle: ArcSwap<Handle>,
     /// Bytes reserved on disk.
     pub(super) capacity: u64,
     /// Offset at which the last written frame ends.
@@ -76,7 +88,7 @@ impl Segment {
         Self {
             header,
             path,
-            file,
+            handle: ArcSwap::from_pointee(Handle::Open(file)),
             capacity,
             len: AtomicU64::new(len),
             synced: AtomicU64::new(len),
@@ -92,6 +104,19 @@ impl Segment {
 
     pub(super) fn id(&self) -> u32 {
         self.header.id
+    }
+
+    fn with_file<T>(&self, work: impl FnOnce(&dyn File) -> Result<T>) -> Result<T> {
+        match &**self.handle.load() {
+            Handle::Open(file) => work(&**file),
+            Handle::Closed(files) => work(&*files.open(&self.path)?),
+        }
+    }
+
+    /// Closes the file of a segment that gets no more frames. Reads still work until the file is removed.
+    pub(super) fn close_file(&self, files: &Arc<dyn FileSystem>) {
+        self.handle
+            .store(Arc::new(Handle::Closed(Arc::clone(files))));
     }
 
     /// Returns the cached blocks of this file.
@@ -135,7 +160,7 @@ impl Segment {
         debug_assert_eq!(offset, self.size(), "a segment only grows");
         // A segment that was closed cleanly accepts more frames after its footer.
         self.sealed.store(false, Ordering::Release);
-        self.file.write_all_at(bytes, offset)?;
+        self.with_file(|file| file.write_all_at(bytes, offset))?;
         self.len
             .store(offset + bytes.len() as u64, Ordering::Release);
         Ok(())
@@ -144,7 +169,7 @@ impl Segment {
     /// Forces everything written so far to the disk.
     pub(super) fn sync(&self) -> Result<()> {
         let len = self.size();
-        self.file.sync_data()?;
+        self.with_file(|file| file.sync_data())?;
         // Another sync may have finished meanwhile, with a higher offset.
         self.synced.fetch_max(len, Ordering::AcqRel);
         Ok(())
@@ -172,12 +197,12 @@ impl Segment {
         let offset = u64::from(version.offset);
         if len <= SMALL {
             let mut buffer = [0; SMALL];
-            self.file.read_exact_at(&mut buffer[..len], offset)?;
+            self.read_at(&mut buffer[..len], offset)?;
             self.check_value(key, &buffer[..len], offset)?;
             return Ok(Bytes::copy_from_slice(&buffer[..value_len]));
         }
         let mut buffer = vec![0; len];
-        self.file.read_exact_at(&mut buffer, offset)?;
+        self.read_at(&mut buffer, offset)?;
         self.check_value(key, &buffer, offset)?;
         buffer.truncate(value_len);
         Ok(Bytes::from(buffer))
@@ -195,26 +220,26 @@ impl Segment {
     }
 
     pub(super) fn read_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
-        self.file.read_exact_at(buffer, offset)
+        self.with_file(|file| file.read_exact_at(buffer, offset))
     }
 
     /// Copies the first `len` bytes to another file.
     pub(super) fn copy_to(&self, target: &dyn File, len: u64) -> Result<()> {
-        file::copy(&*self.file, target, len)
+        self.with_file(|file| file::copy(file, target, len))
     }
 
     /// Reads the whole segment, up to the end of its frames.
     pub(super) fn read_all(&self) -> Result<Vec<u8>> {
         let mut bytes = vec![0; self.size() as usize];
-        self.file.read_exact_at(&mut bytes, 0)?;
+        self.read_at(&mut bytes, 0)?;
         Ok(bytes)
     }
 
     /// Cuts the file to `len` bytes, durably. Only called before readers have access.
     pub(super) fn cut(&self, len: u64) -> Result<()> {
         debug_assert!(self.blocks.get().is_none(), "no block is cached yet");
-        self.file.set_len(len)?;
-        self.file.sync_data()?;
+        self.with_file(|file| file.set_len(len))?;
+        self.with_file(|file| file.sync_data())?;
         self.len.store(len, Ordering::Release);
         self.synced.store(len, Ordering::Release);
         Ok(())
@@ -261,6 +286,26 @@ impl SegmentSet {
             .binary_search_by_key(&id, |segment| segment.id())
             .ok()?;
         Some(read(&sorted[at]))
+    }
+
+    /// Reads from segment `id`. Returns `None` if compaction has removed the segment before or during the read.
+    pub(super) fn read<T>(
+        &self,
+        id: u32,
+        read: impl FnOnce(&Segment) -> Result<T>,
+    ) -> Result<Option<T>> {
+        match self.with(id, read) {
+            Some(Err(_)) if self.with(id, |_| ()).is_none() => Ok(None),
+            result => result.transpose(),
+        }
+    }
+
+    /// Closes the file of the segment `complete` if more than [`MAX_OPEN_FILES`] are open.
+    pub(super) fn limit_open_files(&self, complete: &Segment, files: &Arc<dyn FileSystem>) {
+        let is_open = |segment: &&Arc<Segment>| matches!(**segment.handle.load(), Handle::Open(_));
+        if self.all().iter().filter(is_open).count() > MAX_OPEN_FILES {
+            complete.close_file(files);
+        }
     }
 
     pub(super) fn insert(&self, segment: &Arc<Segment>) {

@@ -325,6 +325,7 @@ impl EngineInner {
             match first {
                 Pending::Seal(segment) => {
                     self.seal_segment(segment, self.visible())?;
+                    self.segments.limit_open_files(segment, &self.options.files);
                     rest = &rest[1..];
                 }
                 Pending::Frame(frame) => {
