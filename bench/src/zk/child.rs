@@ -20,8 +20,7 @@ use crate::job::{Figures, figures, memory};
 use crate::report;
 use crate::{Result, doing};
 
-/// The measured operation. `repeats` is the number of measured repetitions, of which the median counts. One more repetition runs first and
-/// does not count.
+/// The operation to measure. It runs once to warm up and then `repeats` times; the median is reported.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 pub(crate) enum Task {
     /// Write the circuit's key, witness and input files.
@@ -173,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn native_hash_is_measured_only_for_hash_circuits() {
+    fn time_of_native_hashing_is_measured_only_for_hash_circuits() {
         let dir = tempfile::tempdir().unwrap();
         let hash = |circuit| run(circuit, Task::Hash { repeats: 1 }, dir.path());
         for circuit in [Circuit::Poseidon, Circuit::Sha256] {

@@ -65,8 +65,7 @@ impl WaitQueues {
         queue.insert((waiter.start_ts, waiter.ticket), waiter);
     }
 
-    /// Records that `holder` has locked `key`; all requests in the queue now wait for `holder`. Returns the requests that waited for another
-    /// transaction before. Their field `holder` still names that transaction.
+    /// Makes all requests in the queue of `key` wait for the new lock holder. Returns the changed requests as they were before the change.
     pub fn held_by(&mut self, key: &[u8], holder: Timestamp) -> Vec<Waiter> {
         let queue = self.queues.get_mut(key).into_iter();
         let others = queue
@@ -154,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn waiters_of_a_key_wait_for_its_new_lock_holder() {
+    fn waiters_are_updated_when_the_lock_holder_changes() {
         let mut queues = WaitQueues::new();
         queues.wait("k".into(), waiter(1, 30, 100));
         queues.wait("k".into(), waiter(2, 12, 100));

@@ -35,7 +35,7 @@ impl Word {
     ///
     /// # Errors
     ///
-    /// Those of arkworks.
+    /// If arkworks' constraint system returns an error.
     pub fn private(circuit: &CircuitBuilder, value: u32) -> Result<Self, SynthesisError> {
         let bits = (0..WORD_BITS).map(|bit| {
             let wire = circuit.private(Fr::from(value >> bit & 1))?;
@@ -80,7 +80,7 @@ impl Word {
 ///
 /// # Errors
 ///
-/// Those of arkworks.
+/// If arkworks' constraint system returns an error.
 pub fn hash_variables(
     circuit: &CircuitBuilder,
     message: &[Word],
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn sha256_functions_of_three_bits_are_fully_constrained() {
+    fn parity_majority_and_choose_gadgets_are_fully_constrained() {
         assert_eq!(table(parity), [0, 1, 1, 0, 1, 0, 0, 1]);
         assert_eq!(table(majority), [0, 0, 0, 1, 0, 1, 1, 1]);
         // The constraint of `choose` is `a * (b - c) = y`. It determines y even if b and c are equal: then y is 0.

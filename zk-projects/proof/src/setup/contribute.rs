@@ -123,7 +123,7 @@ impl Transcript {
         absorb_contribution(&mut self.0, contribution);
     }
 
-    /// Returns the transcript of the next contribution, with the random point `g1_s` and its product with the secret.
+    /// Returns the transcript hash for the next contribution, whose proof of knowledge has the points `g1_s` and `g1_sx`.
     pub(crate) fn of_next(&self, g1_s: G1Affine, g1_sx: G1Affine) -> [u8; 64] {
         let mut hash = self.0.clone();
         absorb(&mut hash, &[g1_s, g1_sx]);
@@ -154,7 +154,7 @@ mod tests {
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
     #[test]
-    fn contribution_hash_depends_on_circuit_history_and_points() {
+    fn contribution_hash_depends_on_the_whole_transcript() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));
         let record = Contribution {
             delta_after: one,

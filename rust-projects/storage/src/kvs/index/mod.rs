@@ -117,9 +117,9 @@ impl Index {
         })
     }
 
-    /// Returns the newest version of `key` at the position that `visible_at` returns. If the leaf has no later version,
-    /// and all values of the leaf are already in their segment files, returns only the location of the value, which is
-    /// faster. `settled` returns the position up to which all batches are in these files.
+    /// Looks up `key` for a reader at position `visible_at()`. `settled()` is the position up to which batches are written to segment
+    /// files. Fast path: if the leaf has no version above either position, returns just the value's location. Otherwise returns the visible
+    /// version.
     pub(super) fn find(
         &self,
         key: &[u8],
@@ -176,8 +176,8 @@ impl Index {
         )
     }
 
-    /// Returns the keys of `range` in the last leaf that can hold keys below `key` (`None`: any key), and the lower
-    /// bound of this leaf unless it is the first one. Skips leaves in which a reader at `seq` finds no value.
+    /// One step of a reverse scan: returns the keys of `range` in the last leaf that starts below `key` (`None`: the very last leaf). Also
+    /// returns the leaf's lower bound, or `None` for the first leaf. Skips leaves that have no value at `seq`.
     pub(super) fn leaf_before(
         &self,
         key: Option<&[u8]>,
@@ -474,7 +474,7 @@ mod tests {
     }
 
     #[test]
-    fn reads_at_old_positions_do_not_use_the_newest_value_location() {
+    fn old_snapshots_do_not_use_the_location_of_the_newest_value() {
         let index = Index::default();
         let old = Version::put(3, 1, 40, 5);
         let spot = Some(Found::ValueLocation(ValueLocation {
@@ -523,7 +523,7 @@ mod tests {
     }
 
     #[test]
-    fn location_of_a_long_value_is_read_from_its_version_record() {
+    fn lookup_returns_the_version_if_its_location_cannot_be_packed() {
         let far = Version::put(1, 1 << 20, 40, 5);
         let without = [
             Version::put(1, 1, 40, 1 << 12),
