@@ -166,7 +166,9 @@ impl Replica {
             self.decline(client, why);
             return Ok(());
         }
-        let is_known = registry.get(node).is_some();
+        let is_known = registry
+            .get(node)
+            .is_some_and(|known| known.incarnation != 0);
         let (voters, mut learners) = self.members();
         if voters.contains(&node) && !is_known {
             // This initial member has never announced its data directory, so it is unknown whether the member has lost its data.
@@ -259,6 +261,15 @@ impl Replica {
         }
         if votes && let Err(why) = self.check_majority(&voters) {
             self.decline(client, why);
+            return Ok(());
+        }
+        // The registry remembers a removed number only if it had an entry for it. So add an empty entry for a server that has not announced itself.
+        let uses_registry = self.settings.member.is_some();
+        if uses_registry
+            && self.machine.registry().get(node).is_none()
+            && let Err(why) = self.propose_records(vec![Body::Announce(node, Member::default())])?
+        {
+            self.refuse(client, why);
             return Ok(());
         }
         self.order(client, Input::Change { voters, learners })

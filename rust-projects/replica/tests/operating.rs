@@ -104,6 +104,18 @@ fn added_server_catches_up_and_votes_after_promotion() {
 }
 
 #[test]
+fn server_removed_before_its_announcement_cannot_return() {
+    let mut cluster = Cluster::of(3, 1..=2, settings);
+    assert_eq!(cluster.servers[&1].machine().registry().get(3), None);
+    let removed = cluster.order(Order::Remove(3));
+    assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
+    assert_eq!(
+        cluster.order(Order::Add(3, member(3))),
+        Answer::MembershipError(MembershipError::WasRemoved(3))
+    );
+}
+
+#[test]
 fn membership_change_needs_a_responding_majority() {
     let no_majority = Answer::MembershipError(MembershipError::NoMajority {
         voters: 2,
