@@ -16,7 +16,7 @@ use tonic::service::Routes;
 use crate::base::access::AccessError;
 use crate::base::admin_client::AdminError;
 use crate::base::config::Config;
-use crate::base::http_listener::{HttpListener, PING_INTERVAL};
+use crate::base::http_listener;
 use crate::base::tls::{AddressError, Credentials, is_local};
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
@@ -58,6 +58,9 @@ pub enum RunError {
         /// The operating system's error.
         source: io::Error,
     },
+    /// The limit on open files is too low.
+    #[error(transparent)]
+    OpenFiles(#[from] resp_server::OpenFileLimitError),
     /// The data directory cannot be used.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -99,6 +102,7 @@ impl RunError {
             Self::Removed(_)
             | Self::Bootstrap(
                 BootstrapError::Refused(_)
+                | BootstrapError::OtherCluster { .. }
                 | BootstrapError::Join(AdminError::Refused(_) | AdminError::Token(_)),
             ) => 4,
             _ => 1,
@@ -119,7 +123,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
             .endpoint(address)
             .map_err(AccessError::from)?;
     }
-    let connections = MaxConnections::allowed();
+    let connections = MaxConnections::allowed()?;
     let listener = listen(config.addr)?;
     let peer_listener = listen(config.peer_addr)?;
     let metrics_listener = match config.metrics_addr {
@@ -148,8 +152,12 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
         pages.clone(),
     ));
     if let Some(listener) = metrics_listener {
-        let watched = http::serve(listener, connections.monitoring, pages);
-        services.spawn(async { watched.await.map_err(|error| error.to_string()) });
+        services.spawn(http_listener::serve(
+            listener,
+            connections.monitoring,
+            None,
+            pages,
+        ));
     }
     tracing::info!(id = config.id, addr = %config.addr, peer_addr = %config.peer_addr, "listening");
     let (identity, token) = tokio::select! {
@@ -207,8 +215,6 @@ async fn serve_peers(
     pages: axum::Router,
 ) -> Result<(), String> {
     let acceptor = peer.shared.look().credentials.acceptor();
-    let listener = HttpListener::new(listener, max_connections, acceptor)
-        .map_err(|error| error.to_string())?;
     let admin = AdminService {
         shared: peer.shared.clone(),
         inbox: peer.inbox.clone(),
@@ -216,12 +222,8 @@ async fn serve_peers(
     let (shared, inbox) = (peer.shared.clone(), peer.inbox.clone());
     let routes = Routes::new(peer.server()).add_service(admin.server());
     let routes = tikv::add_services(routes, &shared, &inbox);
-    let server = tonic::transport::Server::builder()
-        .accept_http1(true)
-        .http2_keepalive_interval(Some(PING_INTERVAL))
-        .add_routes(Routes::from(routes.into_axum_router().merge(pages)));
-    let served = server.serve_with_incoming(listener.into_stream()).await;
-    served.map_err(|error| error.to_string())
+    let routes = routes.into_axum_router().merge(pages);
+    http_listener::serve(listener, max_connections, acceptor, routes).await
 }
 
 /// Opens the log and the state machine, and returns a node that is ready to run.
@@ -273,7 +275,7 @@ fn listen(addr: SocketAddr) -> Result<TcpListener, RunError> {
         .map_err(|source| RunError::Listen { addr, source })
 }
 
-/// Maximum numbers of simultaneous connections, by kind of client.
+/// Maximum numbers of simultaneous connections, including those that have not sent anything yet.
 struct MaxConnections {
     clients: usize,
     /// Connections of other nodes, operators and TiKV's clients.
@@ -283,27 +285,28 @@ struct MaxConnections {
 
 impl MaxConnections {
     /// Raises the limit on open files as far as possible, and returns the numbers of connections that the limit allows.
-    fn allowed() -> Self {
+    fn allowed() -> Result<Self, RunError> {
         let wanted = Self {
             clients: 10_000,
-            peers: 1024,
-            monitoring: 64,
+            peers: 2048,
+            monitoring: 128,
         };
         let total = wanted.clients + wanted.peers + wanted.monitoring;
-        let Some(fit) = resp_server::raise_open_file_limit(total) else {
-            return wanted;
+        let Some(fit) = resp_server::raise_open_file_limit(total)? else {
+            return Ok(wanted);
         };
         tracing::warn!(
             wanted = total,
             granted = fit,
             "the limit on open files (ulimit -n) allows fewer connections than wanted"
         );
-        // The remaining file descriptors are for files, and for connections that have not sent anything yet.
-        Self {
-            clients: fit / 2,
-            peers: wanted.peers.min(fit / 4),
-            monitoring: wanted.monitoring.min(fit / 16),
-        }
+        let peers = wanted.peers.min(fit * 7 / 16);
+        let monitoring = wanted.monitoring.min(fit / 16);
+        Ok(Self {
+            clients: fit - peers - monitoring,
+            peers,
+            monitoring,
+        })
     }
 }
 

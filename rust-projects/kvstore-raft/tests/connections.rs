@@ -28,7 +28,13 @@ fn idle_connections_do_not_stop_a_node() {
     place.ask(1, &["SET", "key", "value"]);
     for addr in [place.peer_addr(1), client_addr] {
         let idle: Vec<_> = (0..2 * OPEN_FILES)
-            .map(|_| TcpStream::connect(&addr).unwrap())
+            .map(|index| {
+                let mut stream = TcpStream::connect(&addr).unwrap();
+                let sent = ["", "GET", "GET /livez HTTP/1.1\r\n\r\n"][index % 3];
+                // The node may have closed the connection already.
+                let _ = stream.write_all(sent.as_bytes());
+                stream
+            })
             .collect();
         // Once a later connection is answered, the node has accepted or closed all earlier ones.
         if addr == place.peer_addr(1) {

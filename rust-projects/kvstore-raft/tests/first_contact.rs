@@ -43,6 +43,40 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
 }
 
 #[test]
+fn join_refuses_the_directory_of_another_cluster() {
+    let place = place(2, 0);
+    let mut nodes = [1, 2].map(|id| place.start(id));
+    for id in [1, 2] {
+        place.ask(id, &["SET", "key", "value"]);
+    }
+    // The other cluster is running in the first round, and stopped in the second.
+    for node in &mut nodes {
+        node.kill();
+        let (code, said) = place.refusal(&[
+            format!("--join={}", place.peer_addr(2)),
+            format!("--token-file={}", place.token_file(2).display()),
+        ]);
+        assert_eq!(code, Some(4));
+        assert!(said.contains("use an empty --data-dir"), "{said}");
+    }
+    let _node = place.join(1, 2, &place.token_file(1), &[]);
+    place.ask(1, &["GET", "key"]);
+}
+
+#[test]
+fn too_low_limit_on_open_files_is_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    let script = "ulimit -n 64; exec timeout 60 \"$0\" run --id=1 --data-dir=node";
+    let output = Command::new("sh")
+        .args(["-c", script, env!("CARGO_BIN_EXE_kvs-node")])
+        .current_dir(&dir)
+        .output()
+        .unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(stderr(&output).contains("raise it with `ulimit -n`"));
+}
+
+#[test]
 fn peer_address_without_a_port_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let output = kvs_node(

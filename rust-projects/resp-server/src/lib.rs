@@ -40,7 +40,7 @@ use tokio::task::AbortHandle;
 use tokio::time;
 
 pub use connection::Requests;
-pub use open_files::raise_open_file_limit;
+pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use read_ahead::READ_AHEAD_BYTES;
 
 use connection::Connection;
@@ -187,6 +187,11 @@ pub async fn serve<S, F, H>(
                 server.unauthenticated().insert(id, task.abort_handle());
                 // This fails only if the runtime is stopping.
                 let _ = listed.send(());
+                // A connection that was closed to make room keeps its file descriptor until its task has ended.
+                while server.stats.connected.load(Ordering::Acquire) > server.config.max_connections
+                {
+                    tokio::task::yield_now().await;
+                }
             }
             Err(error) => {
                 tracing::warn!(%error, "cannot accept a connection");

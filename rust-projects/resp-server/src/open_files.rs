@@ -4,16 +4,28 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Number of files that a server needs besides its connections: segments, snapshots, standard streams, the reactor.
 const OTHER_FILES: u64 = 512;
+/// Lowest limit on open files with which a server starts.
+const MIN_LIMIT: u64 = 256;
+
+/// The limit on open files is too low to run a server.
+#[derive(Debug, thiserror::Error)]
+#[error(
+    "the limit on open files is {0}, but at least {MIN_LIMIT} are needed: raise it with `ulimit -n`, or with LimitNOFILE in a systemd unit"
+)]
+pub struct OpenFileLimitError(u64);
 
 /// Raises the soft limit on open files so that `connections` fit, as far as the hard limit allows. If the limit is too low, returns the number of
 /// connections that fit, otherwise `None`.
-pub fn raise_open_file_limit(connections: usize) -> Option<usize> {
+///
+/// # Errors
+/// The limit cannot be raised to 256 files.
+pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFileLimitError> {
     let wanted = connections as u64 + OTHER_FILES;
     let limit = getrlimit(Resource::Nofile);
     // `None` means unlimited.
-    let current = limit.current?;
+    let current = limit.current.unwrap_or(u64::MAX);
     if current >= wanted {
-        return None;
+        return Ok(None);
     }
     let reachable = limit.maximum.map_or(wanted, |hard| hard.min(wanted));
     let raised = setrlimit(
@@ -24,9 +36,12 @@ pub fn raise_open_file_limit(connections: usize) -> Option<usize> {
         },
     );
     let granted = if raised.is_ok() { reachable } else { current };
-    (granted < wanted).then(|| {
+    if granted < MIN_LIMIT {
+        return Err(OpenFileLimitError(granted));
+    }
+    Ok((granted < wanted).then(|| {
         // If the limit is small, connections get half of it.
         let fit = granted.saturating_sub(OTHER_FILES).max(granted / 2);
         usize::try_from(fit).unwrap_or(usize::MAX)
-    })
+    }))
 }

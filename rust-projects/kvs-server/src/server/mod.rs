@@ -48,6 +48,9 @@ pub enum ServerError {
     /// The engine can't be opened or closed.
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// The limit on open files is too low.
+    #[error(transparent)]
+    OpenFiles(#[from] resp_server::OpenFileLimitError),
     /// The server can't listen on the address.
     #[error("cannot listen on {addr}: {source}")]
     Listen {
@@ -77,7 +80,7 @@ struct Shared {
 /// # Errors
 /// [`ServerError`] if the server can't start, or can't make all data durable when it stops.
 pub fn run(config: Config) -> Result<(), ServerError> {
-    let config = fit_resources(config);
+    let config = fit_resources(config)?;
     // Bind first, so that an address that is already in use is reported before the data directory is changed. Clients are accepted once the data is
     // open.
     let socket = bind(config.addr)?;
@@ -102,8 +105,8 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     Ok(())
 }
 
-fn fit_resources(mut config: Config) -> Config {
-    if let Some(fit) = resp_server::raise_open_file_limit(config.max_connections) {
+fn fit_resources(mut config: Config) -> Result<Config, ServerError> {
+    if let Some(fit) = resp_server::raise_open_file_limit(config.max_connections)? {
         tracing::warn!(
             wanted = config.max_connections,
             granted = fit,
@@ -111,7 +114,7 @@ fn fit_resources(mut config: Config) -> Config {
         );
         config.max_connections = fit;
     }
-    config
+    Ok(config)
 }
 
 fn runtime(threads: usize) -> io::Result<Runtime> {

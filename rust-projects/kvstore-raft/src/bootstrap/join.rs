@@ -17,6 +17,8 @@ use crate::data_dir::open::{keep_token, token_file};
 
 /// Maximum time to wait for a leader that accepts this node.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
+/// Maximum time by which the option `--join` delays the restart of a member.
+const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 
 /// Creates a new cluster with the other initial members, joins an existing one, or finds the cluster in the data directory. Stores the identity and
@@ -37,6 +39,7 @@ pub(crate) async fn bootstrap_or_join(
                 Some(token) => token,
                 None => Token::read(&token_file(&config.data_dir))?,
             };
+            check_join_option(config, &identity, &token, credentials).await?;
             (identity, token)
         }
         (true, Some(addr)) => {
@@ -64,6 +67,35 @@ pub(crate) async fn bootstrap_or_join(
         tracing::info!(cluster = identity.cluster_text(), "joined the cluster");
     }
     Ok((identity, token))
+}
+
+/// Checks that `--join` names the cluster to which the data directory already belongs. If the node at that address does not answer, only
+/// the token is compared: a member must be able to restart with its first command line while other nodes are down.
+async fn check_join_option(
+    config: &Config,
+    identity: &Identity,
+    token: &Token,
+    credentials: &Credentials,
+) -> Result<(), BootstrapError> {
+    let Some(addr) = config.join.clone() else {
+        return Ok(());
+    };
+    let dir = config.data_dir.clone();
+    let operator = Operator::new(addr.clone(), Some(token.clone()), credentials.clone());
+    let is_same = match tokio::time::timeout(CHECK_TIMEOUT, operator.status()).await {
+        Ok(Ok(status)) => read_number(&status.cluster).ok() == identity.cluster,
+        _ => Token::read(&token_file(&dir))
+            .ok()
+            .is_none_or(|stored| stored.matches(token.as_str())),
+    };
+    if !is_same {
+        return Err(BootstrapError::OtherCluster { dir, addr });
+    }
+    tracing::info!(
+        cluster = identity.cluster_text(),
+        "--join has no effect, because this node already belongs to a cluster"
+    );
+    Ok(())
 }
 
 /// Returns the description of this node that every member of the cluster stores.

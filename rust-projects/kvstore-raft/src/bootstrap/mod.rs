@@ -22,6 +22,14 @@ pub enum BootstrapError {
     /// The cluster, or one of its initial members, refuses this node.
     #[error("{0}")]
     Refused(String),
+    /// The option `--join` or its token does not match the cluster of the data directory.
+    #[error("{} already belongs to a cluster, and --join {addr} or --token-file does not match that cluster: use an empty --data-dir to join another cluster, or omit --join", dir.display())]
+    OtherCluster {
+        /// The data directory.
+        dir: std::path::PathBuf,
+        /// The address of `--join`.
+        addr: String,
+    },
     /// The cluster could not be joined.
     #[error("this node could not join the cluster: {0}")]
     Join(AdminError),

@@ -22,6 +22,7 @@ use tonic::{Request, Response, Status, Streaming};
 
 use super::snapshots;
 use crate::base::handshake::{LogRateLimiter, likely_tls_error};
+use crate::base::http_listener::Connection;
 use crate::base::peer_protocol as convert;
 use crate::base::tls::{AddressError, Credentials};
 use crate::bootstrap::initial_members as founding;
@@ -132,7 +133,11 @@ impl Peers {
                 .links
                 .get(&peer)
                 .is_some_and(|link| link.address == member.peer_addr);
-            if peer == self.id || is_known || self.given.contains(&peer) {
+            if peer == self.id
+                || is_known
+                || member.peer_addr.is_empty()
+                || self.given.contains(&peer)
+            {
                 continue;
             }
             match self.link(peer, &member.peer_addr) {
@@ -337,10 +342,12 @@ impl Peer for Service {
         &self,
         request: Request<Streaming<pb::Message>>,
     ) -> Result<Response<pb::End>, Status> {
+        let connection = Arc::clone(Connection::of(request.extensions()));
         let mut stream = request.into_inner();
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
             let (from, message) = self.accept(message)?;
+            connection.admit_member();
             if !self.inbox.peer(from, message, bytes).await {
                 return Err(stopped());
             }

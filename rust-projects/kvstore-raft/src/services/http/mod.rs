@@ -27,11 +27,9 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
-use tokio::net::TcpListener;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
 
-use crate::base::http_listener::HttpListener;
 use crate::base::prometheus;
 use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
 
@@ -48,18 +46,6 @@ struct Watched {
     patience: Duration,
     /// The request for a report that the node's thread has not answered yet; `None` if there is none.
     open: Mutex<Option<oneshot::Receiver<Report>>>,
-}
-
-/// Serves the pages for metrics and health on a separate port.
-///
-/// # Errors
-/// Errors of the listener.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    max_connections: usize,
-    pages: Router,
-) -> std::io::Result<()> {
-    axum::serve(HttpListener::new(listener, max_connections, None)?, pages).await
 }
 
 /// Returns the routes `/metrics`, `/healthz` and `/livez`.
