@@ -26,7 +26,7 @@ impl Items {
     }
 
     pub(crate) fn push(&mut self, item: Reply) -> Outcome<()> {
-        self.bytes = self.bytes.saturating_add(memory_bytes(&item));
+        self.bytes = self.bytes.saturating_add(item.memory_bytes());
         if self.bytes > self.max_bytes {
             let ([subject, advice], max) = (self.words, self.max_bytes);
             return Err(Stop::Refuse(Reply::error(format!(
@@ -40,27 +40,4 @@ impl Items {
     pub(crate) fn into_reply(self) -> Reply {
         Reply::Array(self.items)
     }
-}
-
-/// Returns the memory that `reply` takes, in bytes.
-fn memory_bytes(reply: &Reply) -> usize {
-    let beyond = match reply {
-        Reply::Simple(text) | Reply::Error(text) => text.len(),
-        Reply::Bulk(bytes) | Reply::BigNumber(bytes) | Reply::Verbatim { text: bytes, .. } => {
-            bytes.len()
-        }
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => {
-            items.iter().map(memory_bytes).sum()
-        }
-        Reply::Map(pairs) => pairs
-            .iter()
-            .map(|(key, value)| memory_bytes(key) + memory_bytes(value))
-            .sum(),
-        Reply::Integer(_)
-        | Reply::Null
-        | Reply::NullArray
-        | Reply::Double(_)
-        | Reply::Boolean(_) => 0,
-    };
-    size_of::<Reply>() + beyond
 }

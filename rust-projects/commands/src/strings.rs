@@ -144,7 +144,9 @@ pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
         return Ok(Reply::Bulk(Bytes::new()));
     }
     // `start` and `end` lie within the payload, so the conversions are lossless.
-    Ok(Reply::Bulk(payload.slice(start as usize..=end as usize)))
+    let part = &payload[start as usize..=end as usize];
+    // Copy the part: a slice would keep the whole value in memory, which the limits on replies do not count.
+    Ok(Reply::bulk(part.to_vec()))
 }
 
 /// `SETRANGE key offset value`: overwrites a part of the value and returns the new length. Fills a gap with zero bytes.

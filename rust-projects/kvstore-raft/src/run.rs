@@ -170,7 +170,8 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
         .spawn()
         .map_err(|error| RunError::Service(error.to_string()))?;
     let mut ended = tokio::task::spawn_blocking(move || thread.join());
-    let clients = redis::serve(listener, inbox.clone(), guard, connections.clients);
+    let memory = (config.max_client_memory_mib as usize).saturating_mul(1 << 20);
+    let clients = redis::serve(listener, inbox.clone(), guard, connections.clients, memory);
     services.spawn(async {
         clients.await;
         Ok(())

@@ -9,7 +9,7 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use support::place;
-use test_support::{Process, http_get, memory_bytes, until};
+use test_support::{Process, check_client_memory_budget, http_get, memory_bytes, until};
 use wire::Reply;
 
 #[test]
@@ -67,6 +67,13 @@ fn replies_to_a_pipeline_take_bounded_memory() {
         peak < 400,
         "the node used {peak} MB of memory for 600 MB of replies"
     );
+}
+
+#[test]
+fn all_clients_share_one_memory_budget() {
+    let place = place(1, 1);
+    let node = place.found_with(1, &["--max-client-memory-mib=16".into()]);
+    check_client_memory_budget(place.port(1), node.id());
 }
 
 #[test]

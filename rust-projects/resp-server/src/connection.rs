@@ -2,7 +2,6 @@
 
 use std::future::{Future, pending, poll_fn};
 use std::io;
-use std::net::SocketAddr;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -14,8 +13,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
 
-use crate::read_ahead::{Claim, READ_AHEAD_BYTES};
-use crate::{Handler, Next, Server, Slot};
+use crate::{Client, Handler, Memory, Next, Server, Slot};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -25,8 +23,8 @@ const MAX_READ_BYTES: usize = 64 << 10;
 /// the connection, and the client might never see the last reply.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 16 << 20;
-/// Time after which a connection is closed if its client sends requests but reads no replies, and the buffer for further requests is full.
-const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+/// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
+const BUSY_BUFFER_BYTES: usize = 2 << 20;
 
 /// Reasons why the server closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -35,8 +33,6 @@ enum ConnectionError {
     Io(#[from] io::Error),
     #[error("no data was sent or received for too long")]
     Idle,
-    #[error("the client sends requests without reading the replies")]
-    Stalled,
 }
 
 /// The requests that a client has sent and that the handler has not taken yet.
@@ -44,6 +40,8 @@ enum ConnectionError {
 pub struct Requests {
     parser: RequestParser,
     input: BytesMut,
+    /// Largest amount of input since the buffer was last released, in bytes. Taking a request from the buffer does not free its memory.
+    peak_bytes: usize,
     /// True while the client may send only small requests, because it has not authenticated.
     is_restricted: bool,
     /// Limits on the requests of the client once it has authenticated.
@@ -61,9 +59,29 @@ impl Requests {
         Self {
             parser: RequestParser::new(first),
             input: BytesMut::new(),
+            peak_bytes: 0,
             is_restricted: requires_password,
             limits,
             error: None,
+        }
+    }
+
+    /// Returns the memory for received requests, in bytes.
+    fn memory_bytes(&mut self) -> usize {
+        self.peak_bytes = self.peak_bytes.max(self.needed_bytes());
+        self.peak_bytes
+    }
+
+    fn needed_bytes(&self) -> usize {
+        self.input.len() + self.parser.incomplete_bytes()
+    }
+
+    /// Frees the memory of executed requests if they take most of a large buffer. Call it when the handler holds no request.
+    fn shrink(&mut self) {
+        let needed = self.needed_bytes();
+        if self.peak_bytes > 2 * MAX_READ_BYTES && needed < self.peak_bytes / 2 {
+            self.parser.release_buffer(&mut self.input);
+            self.peak_bytes = needed;
         }
     }
 
@@ -96,9 +114,8 @@ impl Requests {
 
 pub(crate) struct Connection<'a, S, H> {
     stream: S,
-    peer: SocketAddr,
     handler: H,
-    slot: &'a Slot,
+    client: &'a Client,
     server: Arc<Server>,
     requests: Requests,
     output: Vec<u8>,
@@ -107,15 +124,14 @@ pub(crate) struct Connection<'a, S, H> {
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Creates a connection whose handshake is complete.
-    pub(crate) fn new(stream: S, peer: SocketAddr, handler: H, slot: &'a Slot) -> Self {
+    pub(crate) fn new(stream: S, handler: H, slot: &'a Slot) -> Self {
         let config = &slot.server.config;
         if !config.requires_password {
-            slot.authenticated();
+            slot.client.set_authenticated();
         }
         Self {
-            slot,
+            client: &slot.client,
             stream,
-            peer,
             handler,
             requests: Requests::new(config.requires_password, config.limits),
             output: Vec::new(),
@@ -128,7 +144,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     pub(crate) async fn run(mut self) {
         let server = Arc::clone(&self.server);
         if let Err(error) = self.serve(pin!(server.stopped())).await {
-            tracing::debug!(peer = %self.peer, %error, "connection closed");
+            tracing::debug!(peer = %self.client.peer, %error, "connection closed");
         }
     }
 
@@ -136,18 +152,21 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         &mut self,
         mut stopped: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<(), ConnectionError> {
-        let server = Arc::clone(&self.server);
-        let mut read_ahead = server.read_ahead.claim();
         loop {
+            self.report_memory();
+            self.client.wait_for_memory().await;
             let was_restricted = self.requests.is_restricted;
             let mut next = self
                 .handler
                 .handle(&mut self.requests, &mut self.output)
                 .await;
             if was_restricted && !self.requests.is_restricted {
-                self.slot.authenticated();
+                self.client.set_authenticated();
             }
-            read_ahead.shrink_to(self.requests.input.len());
+            if next == Next::Read {
+                self.requests.shrink();
+            }
+            self.report_memory();
             // Report malformed input only after `Read`: after `Again`, the handler must first execute the earlier requests of the client.
             if next == Next::Read
                 && let Some(error) = self.requests.error.take()
@@ -156,7 +175,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 next = Next::Close;
             }
             if !self.output.is_empty() {
-                self.send(&mut read_ahead).await?;
+                let received = self.requests.input.len();
+                self.send().await?;
+                // Requests that arrived during the sending may be the client's last ones.
+                if next == Next::Read && self.requests.input.len() > received {
+                    next = Next::Again;
+                }
             }
             // Check this here as well: a client that sends requests without a pause must not prevent the server from stopping.
             if next != Next::Close && self.server.stopping.load(Ordering::Relaxed) {
@@ -174,12 +198,20 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
+    /// Counts the buffers of this connection towards the memory budget.
+    fn report_memory(&mut self) {
+        let kept = self.output.capacity().min(BUSY_BUFFER_BYTES);
+        let client = self.client;
+        client.set_memory(Memory::Requests, self.requests.memory_bytes());
+        client.set_memory(Memory::Replies, self.output.len().max(kept));
+    }
+
     /// Appends the error reply for input that can't be parsed.
     fn report(&mut self, error: ProtocolError) {
         count(&self.server.stats.protocol_errors, 1);
         if error == ProtocolError::Http {
             tracing::warn!(
-                peer = %self.peer,
+                peer = %self.client.peer,
                 "HTTP request on the port for Redis clients, possibly an attack through a browser: connection closed"
             );
         }
@@ -205,7 +237,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Reads once from the client. Keeps no large buffer while the client is idle.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
         let Requests { parser, input, .. } = &mut self.requests;
-        if input.is_empty() {
+        let is_between_requests = parser.is_between_requests(input);
+        if is_between_requests {
             // This seldom allocates: it reuses the memory of earlier requests once they are dropped.
             input.reserve(self.read_size.0);
         } else {
@@ -220,19 +253,23 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 Poll::Ready(Ok(received))
             }
             Poll::Pending => {
-                if input.is_empty() && input.capacity() > IDLE_BUFFER_BYTES {
-                    *input = BytesMut::new();
+                if is_between_requests {
+                    if input.capacity() > IDLE_BUFFER_BYTES {
+                        *input = BytesMut::new();
+                    }
+                    self.requests.peak_bytes = 0;
                 }
                 if self.output.capacity() > IDLE_BUFFER_BYTES {
                     self.output = Vec::new();
                 }
+                self.report_memory();
                 Poll::Pending
             }
         }
     }
 
     /// Sends the collected replies. If the client does not read them, receives its next requests in the meantime.
-    async fn send(&mut self, read_ahead: &mut Claim<'_>) -> Result<(), ConnectionError> {
+    async fn send(&mut self) -> Result<(), ConnectionError> {
         let mut sent = 0;
         while sent < self.output.len() {
             let (stream, unsent) = (&mut self.stream, &self.output[sent..]);
@@ -240,7 +277,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 poll_fn(|context| Poll::Ready(Pin::new(&mut *stream).poll_write(context, unsent)));
             let written = match first_try.await {
                 Poll::Ready(written) => written?,
-                Poll::Pending => self.send_and_receive(sent, read_ahead).await?,
+                Poll::Pending => self.send_and_receive(sent).await?,
             };
             if written == 0 {
                 return Err(io::Error::from(io::ErrorKind::WriteZero).into());
@@ -251,32 +288,27 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         self.stream.flush().await?;
         count(&self.server.stats.bytes_out, sent);
         self.output.clear();
+        if self.output.capacity() > BUSY_BUFFER_BYTES {
+            self.output = Vec::new();
+        }
         Ok(())
     }
 
     /// Waits until the client accepts replies from position `start` on. Returns the number of bytes sent. Receives the client's next requests in the
     /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
-    async fn send_and_receive(
-        &mut self,
-        start: usize,
-        read_ahead: &mut Claim<'_>,
-    ) -> Result<usize, ConnectionError> {
+    async fn send_and_receive(&mut self, start: usize) -> Result<usize, ConnectionError> {
         let idle_timeout = self.server.config.idle_timeout;
-        let max_bytes = match self.requests.is_restricted {
-            true => Limits::UNAUTHENTICATED.max_request_bytes,
-            false => READ_AHEAD_BYTES,
-        };
-        let (stream, input) = (&mut self.stream, &mut self.requests.input);
-        let unsent = &self.output[start..];
-        let mut has_ended = false;
+        let mut may_receive = !self.requests.is_restricted;
         loop {
-            let is_full =
-                input.len() >= max_bytes || !read_ahead.extend_to(input.len() + MAX_READ_BYTES);
+            self.report_memory();
+            self.client.wait_for_memory().await;
+            let (stream, input) = (&mut self.stream, &mut self.requests.input);
+            let unsent = &self.output[start..];
             let progress = poll_fn(|context| {
                 if let Poll::Ready(written) = Pin::new(&mut *stream).poll_write(context, unsent) {
                     return Poll::Ready(written.map(Progress::Sent));
                 }
-                if has_ended || is_full {
+                if !may_receive {
                     return Poll::Pending;
                 }
                 input.reserve(MAX_READ_BYTES);
@@ -286,11 +318,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 biased;
                 progress = progress => progress?,
                 () = timeout(idle_timeout) => return Err(ConnectionError::Idle),
-                () = time::sleep(STALL_TIMEOUT), if is_full => return Err(ConnectionError::Stalled),
             };
             match progress {
                 Progress::Sent(written) => return Ok(written),
-                Progress::Received(0) => has_ended = true,
+                Progress::Received(0) => may_receive = false,
                 Progress::Received(received) => count(&self.server.stats.bytes_in, received),
             }
         }

@@ -7,7 +7,8 @@
 //! # What it guarantees
 //!
 //! - The server keeps accepting after an error, for example when it has no file descriptor left for a new connection.
-//! - Clients that write a whole pipeline before they read the first reply make progress, up to [`READ_AHEAD_BYTES`].
+//! - Clients that write a whole pipeline before they read the first reply make progress.
+//! - All connections share one memory budget, [`Config::max_memory_bytes`]. If they exceed it, the server closes the largest ones.
 //! - Unsent replies never keep growing: a connection executes no further request until the replies to the previous ones are sent.
 //! - Clients without the password cannot use up all connections: if there are too many, the server closes the oldest connection that has not
 //!   authenticated.
@@ -20,31 +21,30 @@
 //!                          '-----------------------------------------------'
 //! ```
 
+mod clients;
 mod connection;
+mod log_limit;
 mod open_files;
-mod read_ahead;
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, oneshot};
-use tokio::task::AbortHandle;
 use tokio::time;
 
+pub use clients::{Client, Memory};
 pub use connection::Requests;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use read_ahead::READ_AHEAD_BYTES;
 
+use clients::Clients;
 use connection::Connection;
-use read_ahead::ReadAhead;
 
 /// Time that connections have to finish their current requests when the server stops.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,6 +59,8 @@ const KEEPALIVE_PROBES: u32 = 4;
 pub trait Handler: Send + 'static {
     /// Takes complete requests from `requests`, in order, and appends their replies to `replies`. The replies are sent only after this method
     /// returns, so return [`Next::Again`] before they take much memory.
+    ///
+    /// Report memory that the handler keeps with [`Client::set_memory`]. The server may close the connection at any `await`.
     fn handle(
         &mut self,
         requests: &mut Requests,
@@ -83,6 +85,8 @@ pub struct Config {
     /// Maximum number of open connections. Further clients get an error reply and are disconnected, unless the server can close a connection that
     /// has not authenticated.
     pub max_connections: usize,
+    /// Memory that all connections together may use for requests, replies and sessions, in bytes.
+    pub max_memory_bytes: usize,
     /// Time after which a connection without any traffic is closed; `None` to keep it open.
     pub idle_timeout: Option<Duration>,
     /// True if clients must authenticate before they may send large requests.
@@ -100,6 +104,10 @@ pub struct Stats {
     pub accepted: AtomicU64,
     /// Number of connections closed at once, because too many were open.
     pub rejected: AtomicU64,
+    /// Number of connections closed because all connections together used too much memory.
+    pub evicted: AtomicU64,
+    /// Part of the memory budget that is in use, in bytes.
+    pub memory_bytes: AtomicUsize,
     /// Number of bytes received from clients.
     pub bytes_in: AtomicU64,
     /// Number of bytes sent to clients.
@@ -112,9 +120,7 @@ pub struct Stats {
 struct Server {
     config: Config,
     stats: Arc<Stats>,
-    read_ahead: ReadAhead,
-    /// The tasks of the connections that have not finished the TLS handshake or not authenticated yet, by the number of the connection.
-    unauthenticated: Mutex<BTreeMap<u64, AbortHandle>>,
+    clients: Arc<Clients>,
     stopping: AtomicBool,
     stop: Notify,
     /// Notified when the last connection closes while the server stops.
@@ -137,14 +143,13 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
 
 /// Serves clients until `shutdown` completes, then lets every connection finish the requests that it is executing.
 ///
-/// `handshake` turns an accepted socket into the stream to use, for example by TLS. `handler` makes the handler of a new
-/// connection from its number, which is unique and begins at 1.
+/// `handshake` turns an accepted socket into the stream to use, for example by TLS. `handler` makes the handler of a new connection.
 pub async fn serve<S, F, H>(
     listener: TcpListener,
     config: Config,
     stats: Arc<Stats>,
     handshake: impl Fn(TcpStream) -> F,
-    handler: impl Fn(u64) -> H,
+    handler: impl Fn(Arc<Client>) -> H,
     shutdown: impl Future<Output = ()>,
 ) where
     S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
@@ -152,10 +157,9 @@ pub async fn serve<S, F, H>(
     H: Handler,
 {
     let server = Arc::new(Server {
+        clients: Arc::new(Clients::new(config.max_memory_bytes, Arc::clone(&stats))),
         config,
         stats,
-        read_ahead: ReadAhead::default(),
-        unauthenticated: Mutex::default(),
         stopping: AtomicBool::new(false),
         stop: Notify::new(),
         drained: Notify::new(),
@@ -171,20 +175,21 @@ pub async fn serve<S, F, H>(
         match accepted {
             Ok((socket, peer)) => {
                 id += 1;
-                let Some(slot) = server.admit(&socket, id) else {
+                let client = Arc::new(Client::new(id, peer, Arc::clone(&server.clients)));
+                let Some(slot) = server.admit(&socket, &client) else {
                     continue;
                 };
-                let (handshake, handler) = (handshake(socket), handler(id));
+                let (handshake, handler) = (handshake(socket), handler(Arc::clone(&client)));
                 let (listed, is_listed) = oneshot::channel::<()>();
                 let task = tokio::spawn(async move {
                     // Wait until the task is in the list, because its end removes it from there.
                     let _ = is_listed.await;
                     match handshake.await {
-                        Ok(stream) => Connection::new(stream, peer, handler, &slot).run().await,
+                        Ok(stream) => Connection::new(stream, handler, &slot).run().await,
                         Err(error) => tracing::debug!(%peer, %error, "TLS handshake failed"),
                     }
                 });
-                server.unauthenticated().insert(id, task.abort_handle());
+                server.clients.insert(client, task.abort_handle());
                 // This fails only if the runtime is stopping.
                 let _ = listed.send(());
                 // A connection that was closed to make room keeps its file descriptor until its task has ended.
@@ -204,16 +209,16 @@ pub async fn serve<S, F, H>(
 }
 
 impl Server {
-    /// Counts a new connection with the number `id`. If too many are open and all of them have authenticated, sends the client an error reply and
+    /// Counts a new connection. If too many are open and all of them have authenticated, sends the client an error reply and
     /// returns `None`.
-    fn admit(self: &Arc<Self>, socket: &TcpStream, id: u64) -> Option<Slot> {
+    fn admit(self: &Arc<Self>, socket: &TcpStream, client: &Arc<Client>) -> Option<Slot> {
         self.stats.accepted.fetch_add(1, Ordering::Relaxed);
         let connected = self.stats.connected.fetch_add(1, Ordering::AcqRel);
         let slot = Slot {
             server: Arc::clone(self),
-            id,
+            client: Arc::clone(client),
         };
-        if connected >= self.config.max_connections && !self.close_unauthenticated() {
+        if connected >= self.config.max_connections && !self.clients.close_unauthenticated() {
             self.stats.rejected.fetch_add(1, Ordering::Relaxed);
             // The send buffer of a new connection always has room for this error message.
             let _ = socket.try_write(b"-ERR max number of clients reached\r\n");
@@ -223,18 +228,6 @@ impl Server {
             tracing::debug!(%error, "cannot set the socket options of a connection");
         }
         Some(slot)
-    }
-
-    /// Closes the oldest connection that has not authenticated. Returns false if there is none.
-    fn close_unauthenticated(&self) -> bool {
-        let oldest = self.unauthenticated().pop_first();
-        oldest.inspect(|(_, task)| task.abort()).is_some()
-    }
-
-    fn unauthenticated(&self) -> MutexGuard<'_, BTreeMap<u64, AbortHandle>> {
-        // The list is correct even after a panic, because each change is a single call.
-        let list = self.unauthenticated.lock();
-        list.unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Completes when the server stops.
@@ -274,20 +267,12 @@ impl Server {
 /// Counts an open connection until this value is dropped, which also happens if the connection's task panics.
 struct Slot {
     server: Arc<Server>,
-    /// The number of the connection.
-    id: u64,
-}
-
-impl Slot {
-    /// Marks the connection as authenticated: from now on, only the client or an error ends it.
-    fn authenticated(&self) {
-        self.server.unauthenticated().remove(&self.id);
-    }
+    client: Arc<Client>,
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.authenticated();
+        self.server.clients.remove(&self.client);
         let before = self.server.stats.connected.fetch_sub(1, Ordering::AcqRel);
         if before == 1 && self.server.stopping.load(Ordering::Acquire) {
             self.server.drained.notify_one();

@@ -13,20 +13,19 @@ use wire::{Limits, Protocol, Reply, encode_request};
 
 const VALUE_BYTES: usize = 8 << 20;
 
-/// A handler that replies with the last argument of each request, and handles one request per call. Clients authenticate with the argument `secret`.
+/// A handler that replies with the last argument of each request. Clients authenticate with the argument `secret`.
 struct Echo;
 
 impl Handler for Echo {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
-        let Some(mut request) = requests.take() else {
-            return Next::Read;
-        };
-        let last = request.args.pop().expect("a request is never empty");
-        if last == "secret" {
-            requests.lift_restrictions();
+        while let Some(mut request) = requests.take() {
+            let last = request.args.pop().expect("a request is never empty");
+            if last == "secret" {
+                requests.lift_restrictions();
+            }
+            Reply::Bulk(last).encode(Protocol::Resp2, replies);
         }
-        Reply::Bulk(last).encode(Protocol::Resp2, replies);
-        Next::Again
+        Next::Read
     }
 }
 
@@ -50,6 +49,7 @@ fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, A
             sender.send(listener.local_addr().unwrap()).unwrap();
             let config = Config {
                 max_connections,
+                max_memory_bytes: 1 << 30,
                 idle_timeout: None,
                 requires_password,
                 limits: Limits::default(),

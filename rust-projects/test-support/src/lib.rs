@@ -1,6 +1,7 @@
 //! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes, sends them requests, and checks scenarios.
 
 mod client;
+mod client_memory;
 mod console;
 mod nodes;
 mod ports;
@@ -16,6 +17,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode};
 
 pub use client::{ask, call, connect, http_get, leader};
+pub use client_memory::{check_client_memory_budget, info_number};
 pub use console::{matches, session, skip, stderr, stdout};
 pub use nodes::{Place, node_command};
 pub use ports::{free_addrs, free_ports};

@@ -68,6 +68,29 @@ impl Reply {
         Self::Bulk(bytes.into())
     }
 
+    /// Returns the memory that the reply takes, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let beyond = match self {
+            Self::Simple(text) | Self::Error(text) => text.len(),
+            Self::Bulk(bytes) | Self::BigNumber(bytes) | Self::Verbatim { text: bytes, .. } => {
+                bytes.len()
+            }
+            Self::Array(items) | Self::Set(items) | Self::Push(items) => {
+                items.iter().map(Self::memory_bytes).sum()
+            }
+            Self::Map(pairs) => pairs
+                .iter()
+                .map(|(key, value)| key.memory_bytes() + value.memory_bytes())
+                .sum(),
+            Self::Integer(_)
+            | Self::Null
+            | Self::NullArray
+            | Self::Double(_)
+            | Self::Boolean(_) => 0,
+        };
+        size_of::<Self>() + beyond
+    }
+
     /// Appends the reply to `out` in the given protocol. Allocates only if `out` must grow.
     ///
     /// A line break in [`Reply::Simple`] or [`Reply::Error`] is sent as a space. Otherwise it would end the reply, and text from a client could forge

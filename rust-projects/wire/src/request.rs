@@ -180,6 +180,24 @@ impl RequestParser {
         buf.is_empty() && matches!(self.state, State::Start { .. })
     }
 
+    /// Returns the memory for the arguments that the parser has taken from the buffer for an incomplete request, in bytes.
+    pub fn incomplete_bytes(&self) -> usize {
+        let received = match self.state {
+            State::Header { .. } => self.request_bytes,
+            State::Body { len, .. } => self.request_bytes - len,
+            State::Start { .. } | State::Failed(_) => 0,
+        };
+        received + self.args.len() * size_of::<Bytes>()
+    }
+
+    /// Moves `buf` and the arguments of an incomplete request to new memory, so that they do not keep a large read buffer alive.
+    pub fn release_buffer(&mut self, buf: &mut BytesMut) {
+        *buf = BytesMut::from(&buf[..]);
+        for arg in &mut self.args {
+            *arg = Bytes::copy_from_slice(arg);
+        }
+    }
+
     /// Removes the next request from the front of `buf` and returns it, or `None` if it is incomplete.
     ///
     /// Between calls, only append to `buf`.

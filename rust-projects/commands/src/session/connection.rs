@@ -22,6 +22,8 @@ const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 const DEFAULT_USER: &[u8] = b"default";
 /// Maximum length of a client's name, in bytes; Redis has no limit.
 const MAX_NAME_BYTES: usize = 1024;
+/// Maximum number of names in one COMMAND request. The reply to each name is much longer than the name.
+const MAX_COMMAND_NAMES: usize = 1024;
 
 impl Session {
     /// Executes a command about the connection that needs neither data nor watched keys.
@@ -303,6 +305,11 @@ fn command_table(args: &[Bytes]) -> Reply {
         return Reply::Array(COMMANDS.iter().map(describe).collect());
     };
     let (subcommand_name, names) = (capitals(subcommand), &args[2..]);
+    if names.len() > MAX_COMMAND_NAMES {
+        return Reply::error(format!(
+            "ERR too many names: ask for at most {MAX_COMMAND_NAMES} commands at a time"
+        ));
+    }
     match &subcommand_name[..] {
         "HELP" => subcommand::help("COMMAND"),
         "COUNT" => Reply::Integer(i64::try_from(COMMANDS.len()).unwrap_or(i64::MAX)),

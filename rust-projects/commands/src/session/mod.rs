@@ -148,6 +148,12 @@ impl Session {
         self.reads_stale
     }
 
+    /// Returns the approximate memory for the open transaction and the watched keys, in bytes.
+    pub fn memory_bytes(&self) -> usize {
+        let transaction = self.transaction.as_ref();
+        transaction.map_or(0, |open| open.queued_bytes) + self.watches.bytes()
+    }
+
     /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers it if it needs no data. Refuses to queue more than
     /// `max_transaction_bytes`.
     pub fn admit<'a>(

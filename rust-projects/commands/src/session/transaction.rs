@@ -19,7 +19,7 @@ const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 #[derive(Debug, Default)]
 pub(super) struct Transaction {
     requests: Vec<Vec<Bytes>>,
-    queued_bytes: usize,
+    pub(super) queued_bytes: usize,
     is_spoiled: bool,
 }
 

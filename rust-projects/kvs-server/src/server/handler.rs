@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use commands::Session;
-use resp_server::{Handler, Next, Requests};
+use resp_server::{Client, Handler, Memory, Next, Requests};
 use storage::Seq;
 use wire::{Reply, Request};
 
@@ -21,6 +21,7 @@ const BURST_READ_BYTES: usize = 64 << 20;
 /// The part of a connection that executes the client's requests.
 pub(crate) struct ClientHandler {
     session: Session,
+    client: Arc<Client>,
     shared: Arc<Shared>,
 }
 
@@ -33,22 +34,28 @@ struct Executed {
 }
 
 impl ClientHandler {
-    pub(crate) fn new(id: u64, shared: &Arc<Shared>) -> Self {
+    pub(crate) fn new(client: Arc<Client>, shared: &Arc<Shared>) -> Self {
         Self {
-            session: Session::new(id),
+            session: Session::new(client.id()),
+            client,
             shared: Arc::clone(shared),
         }
     }
 
-    /// Executes `request` and the requests that have arrived after it, and appends their replies.
+    /// Executes `request` and the requests that have arrived after it, and appends their replies. Gives `request` back if the memory budget
+    /// is exceeded.
     fn execute(
         &mut self,
         mut request: Request,
         requests: &mut Requests,
         replies: &mut Vec<u8>,
-    ) -> Executed {
+    ) -> Result<Executed, Request> {
         let shared = &self.shared;
         let mut burst = shared.decider.burst();
+        // Check this under the lock, so that several threads cannot each add a large reply to a full budget.
+        if self.client.is_budget_exceeded() {
+            return Err(request);
+        }
         let mut count = 0;
         let next = loop {
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
@@ -71,23 +78,32 @@ impl ClientHandler {
                 None => break Next::Read,
             }
         };
+        self.client
+            .set_memory(Memory::Session, self.session.memory_bytes());
+        self.client.set_memory(Memory::Replies, replies.len());
         let position = burst.finish(self.session.protocol(), replies);
         add(&shared.stats.requests, count as u64);
-        Executed {
+        Ok(Executed {
             requests: count,
             position,
             next,
-        }
+        })
     }
 }
 
 impl Handler for ClientHandler {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
         // Return before taking the lock if no complete request has arrived.
-        let Some(request) = requests.take() else {
+        let Some(mut request) = requests.take() else {
             return Next::Read;
         };
-        let executed = self.execute(request, requests, replies);
+        let executed = loop {
+            match self.execute(request, requests, replies) {
+                Ok(executed) => break executed,
+                Err(postponed) => request = postponed,
+            }
+            self.client.wait_for_memory().await;
+        };
         let committer = &self.shared.committer;
         // Let other connections execute their pending requests first. One commit then covers all of them, and a client with many pipelined
         // connections is woken once for many replies.

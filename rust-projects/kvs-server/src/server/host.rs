@@ -53,9 +53,11 @@ impl ServerHost {
 
     fn memory(&self) -> Fields {
         let resident = resident_bytes().to_string();
+        let clients = self.stats.clients.memory_bytes.load(Ordering::Relaxed);
         vec![
             ("used_memory", resident.clone()),
             ("used_memory_rss", resident),
+            ("mem_clients_normal", clients.to_string()),
         ]
     }
 
@@ -85,6 +87,7 @@ impl ServerHost {
             ("total_net_input_bytes", &clients.bytes_in),
             ("total_net_output_bytes", &clients.bytes_out),
             ("rejected_connections", &clients.rejected),
+            ("evicted_clients", &clients.evicted),
             ("expired_keys", &stats.expired),
             ("protocol_errors", &clients.protocol_errors),
         ]

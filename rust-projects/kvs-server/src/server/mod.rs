@@ -52,7 +52,7 @@ pub enum ServerError {
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),
     /// The server can't listen on the address.
-    #[error("cannot listen on {addr}: {source}")]
+    #[error("cannot listen on {addr}: {source}; choose another address with --addr")]
     Listen {
         /// The address on which the server can't listen.
         addr: SocketAddr,
@@ -165,6 +165,7 @@ async fn serve_clients(
     let limits = resp_server::Config {
         max_connections: config.max_connections,
         idle_timeout: config.idle_timeout,
+        max_memory_bytes: config.max_client_memory_bytes,
         requires_password: config.password.is_some(),
         limits: wire::Limits {
             // The limit also applies to names of commands, keys and options, so it must not be too small for them.
@@ -174,7 +175,7 @@ async fn serve_clients(
         },
     };
     let clients = Arc::clone(&shared.stats.clients);
-    let handler = |id| ClientHandler::new(id, shared);
+    let handler = |client| ClientHandler::new(client, shared);
     resp_server::serve(listener, limits, clients, ready_ok, handler, stop).await;
 }
 

@@ -31,7 +31,7 @@ const MAX_BYTES: usize = 64 << 10;
 pub(crate) struct Pending {
     /// The changes of all waiting commands, in order.
     batch: Batch,
-    /// Size of the keys and values in `batch`, and of the strings in `replies`, in bytes.
+    /// Size of the keys and values in `batch`, and of `replies`, in bytes.
     bytes: usize,
     /// The reply of each waiting command, and the end of its changes in `batch`.
     replies: Vec<(Reply, usize)>,
@@ -48,9 +48,7 @@ impl Pending {
     /// Adds the reply and the changes of a command, and empties `changes`.
     pub(crate) fn add(&mut self, reply: Reply, changes: &mut Batch) {
         self.bytes += changes.ops().iter().map(op_bytes).sum::<usize>();
-        if let Reply::Bulk(text) = &reply {
-            self.bytes += text.len();
-        }
+        self.bytes += reply.memory_bytes();
         if self.batch.is_empty() {
             mem::swap(&mut self.batch, changes);
         } else {

@@ -5,7 +5,7 @@ use std::net::TcpStream;
 use std::time::Duration;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use test_support::{DEADLINE, memory_bytes, until};
+use test_support::{DEADLINE, check_client_memory_budget, memory_bytes, until};
 
 use crate::harness::{Server, secret_file};
 
@@ -175,9 +175,38 @@ fn unread_replies_use_only_limited_memory_in_the_server() {
 }
 
 #[test]
+fn all_clients_share_one_memory_budget() {
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
+    check_client_memory_budget(server.addr.port(), server.process.id());
+}
+
+#[test]
+fn watched_keys_count_towards_the_memory_budget() {
+    let (server, _dir) = Server::in_memory(&[]);
+    let mut raw = server.raw();
+    for key in 0..100 {
+        raw.ask(format!("WATCH {key:0>10000}\r\n").as_bytes(), b"+OK\r\n");
+    }
+    assert!(server.info("mem_clients_normal") > 900_000);
+}
+
+#[test]
+fn short_ranges_do_not_keep_whole_values_in_memory() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    let mut raw = server.raw();
+    raw.set_large(1 << 20);
+    let before = memory_bytes(server.process.id(), "VmHWM");
+    raw.send(format!("MULTI\r\n{}EXEC\r\n", "GETRANGE k 0 0\r\n".repeat(100)).as_bytes());
+    raw.expect(format!("+OK\r\n{}*100\r\n", "+QUEUED\r\n".repeat(100)).as_bytes());
+    let grown = memory_bytes(server.process.id(), "VmHWM").saturating_sub(before);
+    assert!(grown < 50 << 20, "{grown} bytes more");
+}
+
+#[test]
 fn size_of_a_reply_with_many_values_is_limited() {
-    // The limit on a reply is twice the maximum length of a value, but at least 64 MiB.
-    let (server, _dir) = Server::in_memory(&["--max-value-bytes", "1000000"]);
+    // The limit on a reply is half of the memory budget plus 1 MiB.
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "126"]);
     let mut raw = server.raw();
     raw.set_large(1_000_000);
     let before = memory_bytes(server.process.id(), "VmHWM");

@@ -125,6 +125,7 @@ fn error_names_the_port_that_is_in_use() {
     let output = server(&["--addr", &addr, "--data-dir", path]);
     assert_eq!(output.status.code(), Some(1));
     assert!(stderr(&output).contains(&addr));
+    assert!(stderr(&output).contains("--addr"));
     // Because the port is in use, the server must not create any data.
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
 }

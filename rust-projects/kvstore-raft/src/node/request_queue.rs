@@ -21,7 +21,9 @@ use replica::{
     Answer, Changes, MachineError, Order, PeerMessage, ReceivedSnapshot, Request, Snapshot,
     StateEngine,
 };
+use resp_server::{Client, Memory};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use wire::Reply;
 
 use crate::base::metrics::{Consistency, Metrics};
 
@@ -36,7 +38,7 @@ const PEERS: Limit = Limit {
     bytes: 256 << 20,
 };
 /// Approximate memory of an argument in addition to its bytes.
-const ARGUMENT_OVERHEAD_BYTES: usize = 64;
+pub(crate) const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 /// If both queues contain requests, the node's thread takes one in this many requests from the clients' queue.
 const CLIENTS_TURN: u32 = 8;
 
@@ -111,7 +113,7 @@ impl Quota {
 }
 
 /// Returns the approximate memory of a request in bytes.
-fn size(request: &Request) -> usize {
+pub(crate) fn size(request: &Request) -> usize {
     let arguments = request.iter().flatten();
     arguments
         .map(|argument| argument.len() + ARGUMENT_OVERHEAD_BYTES)
@@ -192,12 +194,19 @@ pub struct Status {
 pub(crate) struct ResponseSender {
     answer: oneshot::Sender<Answer>,
     place: Option<Permit>,
+    /// The connection of the Redis client that waits for the response.
+    client: Option<Arc<Client>>,
 }
 
 impl ResponseSender {
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.place);
+        // Count the replies at once: the node may compute replies for many clients before their connections take them.
+        if let (Some(client), Answer::Replies(replies)) = (&self.client, &answer) {
+            let bytes = replies.iter().map(Reply::memory_bytes).sum();
+            client.set_memory(Memory::Replies, bytes);
+        }
         // The client may have disconnected.
         let _ = self.answer.send(answer);
     }
@@ -359,10 +368,21 @@ impl NodeHandle {
 
     /// Executes a client's request, and returns the response.
     pub(crate) async fn ask(&self, request: Request, kind: Consistency) -> Answer {
+        self.ask_for(None, request, kind).await
+    }
+
+    /// Executes a request, and returns the response. The replies count towards the memory of `client`.
+    pub(crate) async fn ask_for(
+        &self,
+        client: Option<Arc<Client>>,
+        request: Request,
+        kind: Consistency,
+    ) -> Answer {
         let came = Instant::now();
         let answer = match self.clients.try_enter(size(&request)) {
             Some(place) => {
-                let execute = |asker| NodeRequest::Execute(kind, request, asker);
+                let execute =
+                    |asker| NodeRequest::Execute(kind, request, ResponseSender { client, ..asker });
                 self.answer(Some(place), execute).await
             }
             None => {
@@ -403,7 +423,13 @@ impl NodeHandle {
         place: Option<Permit>,
         input: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
-        let answer = self.question(|answer| input(ResponseSender { answer, place }));
+        let answer = self.question(|answer| {
+            input(ResponseSender {
+                answer,
+                place,
+                client: None,
+            })
+        });
         answer.await.unwrap_or(Answer::Unknown)
     }
 

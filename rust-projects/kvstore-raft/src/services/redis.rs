@@ -7,12 +7,13 @@
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use commands::{Admitted, Command, ServerInfo, Session};
 use raft::Refused;
 use replica::{Answer, Request};
-use resp_server::{Handler, Next, Requests};
+use resp_server::{Client, Handler, Memory, Next, Requests, Stats};
 use secrets::Secret;
 use tokio::net::TcpListener;
 use wire::{Limits, Protocol, Reply};
@@ -20,14 +21,14 @@ use wire::{Limits, Protocol, Reply};
 use crate::base::access::Guard;
 use crate::base::handshake::handshake;
 use crate::base::metrics::Consistency;
-use crate::node::request_queue::{NodeHandle, Status};
+use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, NodeHandle, Status};
 
 /// The Redis version that clients see. Some clients choose their commands according to this version.
 const REDIS_VERSION: &str = "7.0.0";
 /// Maximum number of pipelined commands that are executed together.
 const MAX_GROUP_COMMANDS: usize = 256;
 const MAX_GROUP_BYTES: usize = 1 << 20;
-/// Total size of the pipelined requests, in bytes, at which they are executed before more requests are read.
+/// Memory of the planned steps, in bytes, at which they are executed before more requests are read.
 const MAX_PLANNED_BYTES: usize = 4 << 20;
 /// Size of the replies, in bytes, at which they are sent before more requests are executed.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
@@ -43,9 +44,11 @@ pub(crate) async fn serve(
     inbox: NodeHandle,
     guard: Guard,
     max_connections: usize,
+    max_memory_bytes: usize,
 ) {
     let config = resp_server::Config {
         max_connections,
+        max_memory_bytes,
         idle_timeout: None,
         requires_password: guard.password.is_some(),
         limits: Limits {
@@ -55,7 +58,7 @@ pub(crate) async fn serve(
         },
     };
     let stats = Arc::clone(&inbox.metrics().clients);
-    let handler = |id| ClientHandler::new(id, inbox.clone(), guard.password.clone());
+    let handler = |client| ClientHandler::new(client, inbox.clone(), guard.password.clone());
     match guard.client_tls {
         None => {
             let plain = |socket| ready(Ok(socket));
@@ -72,6 +75,7 @@ pub(crate) async fn serve(
 /// replies can be sent.
 struct ClientHandler {
     session: Session,
+    client: Arc<Client>,
     host: NodeHost,
     inbox: NodeHandle,
     steps: VecDeque<(Protocol, Step)>,
@@ -89,6 +93,17 @@ enum Step {
     Group(Group),
 }
 
+impl Step {
+    /// Returns the approximate memory of the step in bytes.
+    fn memory_bytes(&self) -> usize {
+        match self {
+            Self::Reply(reply) => reply.memory_bytes(),
+            Self::Transaction(commands, _) => request_queue::size(commands),
+            Self::Group(group) => group.bytes,
+        }
+    }
+}
+
 #[derive(Default)]
 struct Group {
     commands: Request,
@@ -100,6 +115,7 @@ impl Handler for ClientHandler {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
         if self.steps.is_empty() {
             self.next = self.plan(requests).await;
+            self.report_memory();
         }
         while let Some((protocol, step)) = self.steps.pop_front() {
             match step {
@@ -119,22 +135,37 @@ impl Handler for ClientHandler {
                 return Next::Again;
             }
         }
+        self.report_memory();
         self.next
     }
 }
 
 impl ClientHandler {
-    fn new(id: u64, inbox: NodeHandle, password: Option<Arc<Secret>>) -> Self {
+    fn new(client: Arc<Client>, inbox: NodeHandle, password: Option<Arc<Secret>>) -> Self {
         Self {
-            session: Session::new(id),
+            session: Session::new(client.id()),
+            client,
             host: NodeHost {
                 password,
                 status: None,
+                stats: Arc::clone(&inbox.metrics().clients),
             },
             inbox,
             steps: VecDeque::new(),
             next: Next::Read,
         }
+    }
+
+    /// Counts the session and the planned steps towards the memory budget.
+    fn report_memory(&self) {
+        let steps = self.steps.iter().map(|(_, step)| step.memory_bytes());
+        let bytes = self.session.memory_bytes() + steps.sum::<usize>();
+        self.client.set_memory(Memory::Session, bytes);
+    }
+
+    async fn ask(&self, commands: Request, kind: Consistency) -> Answer {
+        let client = Some(Arc::clone(&self.client));
+        self.inbox.ask_for(client, commands, kind).await
     }
 
     /// Turns requests into steps until no requests are left, or until their total size reaches [`MAX_PLANNED_BYTES`]. Returns what to do
@@ -177,6 +208,7 @@ impl ClientHandler {
                 requests.lift_restrictions();
             }
             let protocol = self.session.protocol();
+            bytes += step.as_ref().map_or(0, Step::memory_bytes);
             self.steps.extend(step.map(|step| (protocol, step)));
             if bytes >= MAX_PLANNED_BYTES {
                 return Next::Again;
@@ -217,7 +249,7 @@ impl ClientHandler {
 
     async fn execute_transaction(&self, commands: Request, kind: Consistency) -> Reply {
         let count = commands.len();
-        match self.inbox.ask(commands, kind).await {
+        match self.ask(commands, kind).await {
             Answer::Replies(replies) if replies.len() < count => {
                 Reply::error("ERR this transaction reads too much: read fewer keys at a time")
             }
@@ -241,7 +273,7 @@ impl ClientHandler {
             Consistency::Write => Request::new(),
             Consistency::Read | Consistency::StaleRead => commands.clone(),
         };
-        let results = match self.inbox.ask(commands, kind).await {
+        let results = match self.ask(commands, kind).await {
             Answer::Replies(results) => results,
             other => vec![refusal(&other); count],
         };
@@ -262,9 +294,9 @@ impl Group {
     }
 }
 
-/// Returns the total length of a request's arguments in bytes.
+/// Returns the approximate memory of a request's arguments in bytes.
 fn size(request: &[Bytes]) -> usize {
-    request.iter().map(Bytes::len).sum()
+    request.iter().map(Bytes::len).sum::<usize>() + request.len() * ARGUMENT_OVERHEAD_BYTES
 }
 
 /// Returns the error reply for a request that was refused, or whose outcome is unknown.
@@ -288,6 +320,7 @@ struct NodeHost {
     password: Option<Arc<Secret>>,
     /// Status of the node at the client's last INFO command.
     status: Option<Status>,
+    stats: Arc<Stats>,
 }
 
 impl ServerInfo for NodeHost {
@@ -305,7 +338,9 @@ impl ServerInfo for NodeHost {
 
     fn info(&self, _: &[String]) -> String {
         let mut text = format!(
-            "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\n# Raft\r\n"
+            "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\n# Clients\r\nmem_clients_normal:{}\r\nevicted_clients:{}\r\n# Raft\r\n",
+            self.stats.memory_bytes.load(Ordering::Relaxed),
+            self.stats.evicted.load(Ordering::Relaxed),
         );
         if let Some(status) = self.status {
             let leader = status
@@ -362,7 +397,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let guard = Access::default().guard(addr, addr).unwrap();
-        tokio::spawn(serve(listener, inbox, guard, 10));
+        tokio::spawn(serve(listener, inbox, guard, 10, 1 << 30));
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.

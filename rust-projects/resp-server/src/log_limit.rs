@@ -1,0 +1,35 @@
+//! A rate limit for log lines that clients can cause.
+
+use std::time::{Duration, Instant};
+
+/// Minimum time between two log lines about the same kind of event.
+const INTERVAL: Duration = Duration::from_secs(10);
+
+/// Decides which events of one kind are logged.
+#[derive(Debug, Default)]
+pub(crate) struct LogLimit {
+    last_line: Option<Instant>,
+}
+
+impl LogLimit {
+    /// Returns true if an event at the time `now` should be logged.
+    pub(crate) fn allows(&mut self, now: Instant) -> bool {
+        let is_due = self.last_line.is_none_or(|last| now >= last + INTERVAL);
+        if is_due {
+            self.last_line = Some(now);
+        }
+        is_due
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_event_in_ten_seconds_is_logged() {
+        let (mut limit, start) = (LogLimit::default(), Instant::now());
+        let logged = (0..25).filter(|&second| limit.allows(start + Duration::from_secs(second)));
+        assert_eq!(logged.collect::<Vec<_>>(), [0, 10, 20]);
+    }
+}
