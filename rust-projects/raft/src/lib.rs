@@ -46,6 +46,7 @@ mod core;
 mod election;
 mod input;
 mod leader;
+mod liveness;
 mod log;
 mod membership;
 mod message;
@@ -61,6 +62,7 @@ mod writes;
 pub use configuration::{ChangeError, Configuration, VoteResult};
 pub use core::{Config, Core, PeerProgress, Role, Start};
 pub use input::{Input, Outgoing, Outputs, ReadState, Refused, Time};
+pub use liveness::Liveness;
 pub use message::{Appended, Envelope, Message};
 pub use progress::FlowControl;
 pub use types::{

@@ -54,6 +54,8 @@ pub(crate) struct Progress {
     pub(crate) round: u64,
     /// The time at which the leader last heard from the follower.
     pub(crate) heard: Time,
+    /// The time of the follower's last accepted keep-alive.
+    pub(crate) kept_alive: Time,
 }
 
 impl Progress {
@@ -66,6 +68,7 @@ impl Progress {
             inflight: VecDeque::new(),
             round: 0,
             heard: now,
+            kept_alive: now,
         }
     }
 

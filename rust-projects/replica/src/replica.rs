@@ -209,6 +209,11 @@ impl Replica {
         Ok(std::mem::take(&mut self.actions))
     }
 
+    /// Passes a hint about `peer` to [`Core::observe`].
+    pub fn observe(&mut self, peer: NodeId, at: Time, hint: raft::Liveness) {
+        self.core.observe(peer, at, hint);
+    }
+
     fn peer(&mut self, from: NodeId, message: PeerMessage) -> Result<(), MachineError> {
         match message {
             // Ignore this message, because the snapshot's data has not arrived. A complete snapshot arrives as `Event::Snapshot`.

@@ -10,6 +10,7 @@ mod append_entries;
 mod clients;
 mod commitment;
 mod elections;
+mod liveness;
 mod membership;
 mod replication;
 mod request_vote;

@@ -1,0 +1,59 @@
+//! Hints of the transport about whether another server is running. They change only when timeouts end, so a wrong hint cannot violate safety.
+//!
+//! Without hints, one election timeout must be short enough to replace a dead leader quickly, and long enough to tolerate a busy one.
+
+use crate::core::{Core, RoleState};
+use crate::{NodeId, Term, Time};
+
+/// Number of election timeouts after a server's last message during which its keep-alives are accepted. A server that is silent for longer is
+/// treated as dead, because its disk may hang.
+const MAX_BUSY_TIMEOUTS: u32 = 10;
+/// When the leader has disconnected, the random delay before an election is this many times shorter than usual.
+const DISCONNECT_SPEEDUP: u32 = 3;
+
+/// A hint about another server, for [`Core::observe`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    /// The server's process is running, although its messages may be delayed by other work or by large entries.
+    KeepAlive {
+        /// The server's current term.
+        term: Term,
+        /// The leader that the server follows, or its own id if it leads.
+        leader: NodeId,
+    },
+    /// The server has closed its connection, so its process has probably ended.
+    Disconnected,
+}
+
+impl Core {
+    /// Adjusts the timeouts to a hint about `peer` that arrived at time `at`. Call [`Core::deadline`] again afterwards.
+    pub fn observe(&mut self, peer: NodeId, at: Time, hint: Liveness) {
+        match hint {
+            Liveness::KeepAlive { term, leader }
+                if term == self.hard_state.term && self.leader == Some(leader) =>
+            {
+                self.keep_alive(peer, at);
+            }
+            // If the leader is still running, the other followers refuse the pre-vote.
+            Liveness::Disconnected if self.leader == Some(peer) && peer != self.config.id => {
+                self.become_follower(self.hard_state.term, None);
+                let spread = self.config.election_spread / DISCONNECT_SPEEDUP;
+                self.election_deadline = at + self.random.below(spread);
+            }
+            Liveness::KeepAlive { .. } | Liveness::Disconnected => {}
+        }
+    }
+
+    fn keep_alive(&mut self, peer: NodeId, at: Time) {
+        let timeout = self.config.election_timeout;
+        let max_busy = timeout * MAX_BUSY_TIMEOUTS;
+        if let RoleState::Leader(leader) = &mut self.part {
+            if let Some(progress) = leader.progress.get_mut(&peer) {
+                progress.kept_alive = at.min(progress.heard + max_busy);
+            }
+        } else if self.leader == Some(peer) && at <= self.heard_from_leader + max_busy {
+            let spread = self.random.below(self.config.election_spread);
+            self.election_deadline = at.max(self.heard_from_leader) + timeout + spread;
+        }
+    }
+}
