@@ -1,4 +1,4 @@
-//! Background work of the engine: syncs at intervals, hint files, compaction, and the disk-space reserve.
+//! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the disk-space reserve.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
@@ -6,6 +6,7 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use super::hint::write_hint;
+use super::scrub::{self, Scrubber};
 use super::shared::{EngineInner, lock};
 use crate::{Error, Result, SyncPolicy};
 
@@ -94,6 +95,7 @@ fn run(shared: &EngineInner) {
         SyncPolicy::Always | SyncPolicy::Never => TICK,
     };
     let mut rest_until = Instant::now();
+    let (mut scrubber, mut next_scrub) = (Scrubber::new(), Instant::now() + scrub::STEP_PAUSE);
     while shared.pause(tick) {
         if let SyncPolicy::Interval(interval) = shared.options.sync
             && synced.elapsed() >= interval
@@ -113,8 +115,11 @@ fn run(shared: &EngineInner) {
         // On a full disk or a damaged file the work is tried again later. Until it succeeds, `Stats::maintenance_error`
         // has the reason.
         let outcome = shared.maintain(&|bytes| pace.spend(bytes));
-        if outcome.is_err() {
+        if let Err(error) = &outcome {
+            shared.record_damage(error);
             rest_until = Instant::now() + RETRY;
+        } else if Instant::now() >= next_scrub {
+            next_scrub = Instant::now() + scrubber.step(shared);
         }
         *lock(&shared.maintenance_error) = outcome.err().map(|error| error.to_string());
     }

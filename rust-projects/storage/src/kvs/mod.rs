@@ -53,7 +53,8 @@ mod read;
 mod recovery;
 mod repair;
 mod reserve;
-pub mod segment;
+pub mod scrub;
+mod segment;
 mod shared;
 mod snapshot;
 mod sweep;
@@ -166,6 +167,7 @@ impl LogEngine {
             .map(|segment| segment.live.load(Ordering::Relaxed).max(0) as u64);
         let oldest_snapshot = shared.snapshots.oldest();
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
+        let failure = lock(&shared.maintenance_error).clone();
         Stats {
             keys: counters.keys.load(Ordering::Relaxed),
             segments: segments.len(),
@@ -180,9 +182,14 @@ impl LogEngine {
             batches: counters.batches.load(Ordering::Relaxed),
             compacted_segments: counters.compacted_segments.load(Ordering::Relaxed),
             compacted_bytes: counters.compacted_bytes.load(Ordering::Relaxed),
-            maintenance_error: lock(&shared.maintenance_error).clone(),
+            maintenance_error: failure.or_else(|| self.damage().map(|error| error.to_string())),
             reserve_held: shared.reserve.is_held(),
         }
+    }
+
+    /// Returns the latest [`Error::Corrupt`] that compaction or scrubbing has found in the background.
+    pub fn damage(&self) -> Option<Error> {
+        lock(&self.shared.damage).clone()
     }
 
     /// Does all background work that is due, in the calling thread. For engines opened without a background thread.
@@ -242,6 +249,7 @@ fn share(
         ring: Ring::new(),
         cache: Cache::new(options.cache_bytes),
         maintenance_error: Mutex::new(None),
+        damage: Mutex::new(None),
         snapshots: Registry::default(),
         reserve,
         writer: Mutex::new(Writer {

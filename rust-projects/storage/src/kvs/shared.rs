@@ -63,6 +63,8 @@ pub(super) struct EngineInner {
     pub(super) waiting_tombstones: Mutex<Vec<(Bytes, Version)>>,
     /// Error of the last round of background work; `None` if it succeeded.
     pub(super) maintenance_error: Mutex<Option<String>>,
+    /// The latest damage that background work has found.
+    pub(super) damage: Mutex<Option<Error>>,
     pub(super) next_segment: AtomicU32,
     pub(super) applied: AtomicU64,
     /// Position of the last acknowledged batch. All batches up to this position are as durable as the [`SyncPolicy`]
