@@ -63,7 +63,8 @@ const READY: &str = "ready";
 
 /// Runs the measurement that `order` describes as JSON, and prints the results.
 pub(crate) fn run_child(order: &str) -> Result<()> {
-    let order: Order = serde_json::from_str(order).map_err(doing("parse the order"))?;
+    let order: Order =
+        serde_json::from_str(order).map_err(doing("parse the description of a measurement"))?;
     let figures = run(&order)?;
     println!("{}", serde_json::to_string(&figures)?);
     Ok(())

@@ -79,7 +79,9 @@ pub(crate) fn open(dir: &Path, count: usize) -> Result<Figures> {
     let (rss, most) = (memory("VmRSS"), memory("VmHWM"));
     let keys = engine.stats().keys;
     if keys != count as u64 {
-        return Err(wrong(format!("{keys} of {count} keys are there")));
+        return Err(wrong(format!(
+            "the engine has {keys} keys, expected {count}"
+        )));
     }
     let recovery = engine.recovery();
     Ok(figures([

@@ -56,7 +56,10 @@ async fn raw_cluster_of_api_version_1_serves_only_raw_keys() {
     // The rollback succeeds, because the transaction holds no locks.
     transaction.rollback().await.unwrap();
     let told = words(cluster.raw().await.get("k11".to_owned()).await);
-    assert!(told.contains("give the client no keyspace"), "{told}");
+    assert!(
+        told.contains("configure the client without a keyspace"),
+        "{told}"
+    );
 
     // Restart the node with another API version. The cluster must ignore it and keep its own version.
     cluster.kill(1);

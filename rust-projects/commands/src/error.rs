@@ -33,7 +33,7 @@ pub enum Error {
     },
     /// A key in the expiry column is too short to contain a time.
     #[error(
-        "an entry of the expiry column has only {len} bytes, too few for a time; run `kvs-admin verify`"
+        "an entry of the expiry column has only {len} bytes, too few for an expiry time; run `kvs-admin verify`"
     )]
     TruncatedExpiry {
         /// Length of the entry's key in bytes.

@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn json_errors_name_the_column_but_not_the_line() {
+    fn invalid_json_is_reported_with_column_but_without_line() {
         let error = Pair::from_json(br#"{"key":"a","value":1}"#).unwrap_err();
         assert_eq!(
             error.to_string(),

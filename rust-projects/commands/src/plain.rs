@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_key_of_a_value_that_is_not_utf8_text() {
+    fn non_utf8_value_is_reported_with_its_key() {
         let engine = MemoryEngine::new();
         let mut batch = Batch::new();
         keyspace::set(&mut batch, b"k", b"\xff", None);

@@ -139,7 +139,7 @@ fn command_fails_if_the_engine_cannot_be_read() {
 }
 
 #[test]
-fn error_names_the_key_of_a_value_that_cannot_be_decoded() {
+fn undecodable_value_is_reported_with_its_key() {
     let data = MemoryEngine::new();
     let mut malformed = Batch::new();
     malformed.put("rnew", &b"\x80v"[..]);

@@ -156,8 +156,8 @@ impl Search {
         Next::GoBack
     }
 
-    /// Returns the operations that can come next and are called after the node `behind`. An operation can come next if it is called before the first
-    /// remaining answer.
+    /// Returns the operations that can come next: those that start before any remaining operation returns. Skips the list of events up to and
+    /// including position `behind`.
     fn candidates(&self, behind: usize) -> impl Iterator<Item = usize> {
         let mut node = behind;
         std::iter::from_fn(move || {

@@ -282,7 +282,7 @@ fn directory_without_data_is_refused_and_not_changed() {
 }
 
 #[test]
-fn error_for_a_directory_of_another_engine_names_the_engine() {
+fn error_says_which_other_engine_owns_the_directory() {
     let data = data();
     let identity = Path::new(&data.dir).join("KEYPROOF");
     fs::write(&identity, "keyproof sled 1\n").unwrap();

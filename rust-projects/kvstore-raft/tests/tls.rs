@@ -151,7 +151,7 @@ fn refusal(place: &Place, options: &[String]) -> String {
 }
 
 #[test]
-fn error_at_start_names_the_unusable_tls_file() {
+fn error_at_start_says_which_tls_file_is_unusable() {
     let place = place(1, 1);
     let dir = place.path();
     let authority = Authority::new("this cluster");

@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn deadlock_error_lists_all_waits_of_the_cycle() {
+    fn deadlock_error_contains_all_waits_of_the_cycle() {
         let mut graph = WaitGraph::new();
         for (waiter, holder) in [(10, 11), (10, 20), (11, 21), (11, 12), (21, 22)] {
             assert_eq!(graph.wait(&wait(waiter, holder), 0), Ok(()));

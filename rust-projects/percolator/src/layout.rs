@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn error_for_a_malformed_engine_key_names_its_column_family() {
+    fn malformed_engine_key_is_reported_with_its_column_family() {
         let cut = write_key(b"k", Timestamp(3)).slice(..12);
         let with_time = [&lock_key(b"k")[..], &[0; 8]].concat();
         let foreign = [

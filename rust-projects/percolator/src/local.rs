@@ -70,7 +70,7 @@ impl<E: Engine, C: Clock> Local<E, C> {
                 .ok_or_else(|| Error::Corrupt {
                     column: Column::Default,
                     key: Bytes::from_static(WINDOW_KEY),
-                    what: "the oracle's window is not eight bytes long",
+                    what: "the stored upper limit of the timestamp oracle is not eight bytes long",
                 })?,
         };
         let mut in_flight = ConcurrencyManager::new();

@@ -155,7 +155,7 @@ fn invalid_client_options_exit_with_code_2_and_use_stderr() {
 }
 
 #[test]
-fn the_client_names_the_address_if_no_server_listens() {
+fn the_client_prints_the_address_if_no_server_listens() {
     let addr = format!("127.0.0.1:{}", test_support::free_ports(1).start);
     let output = client(&["get", "key", "--addr", &addr]);
     assert_eq!(output.status.code(), Some(1));

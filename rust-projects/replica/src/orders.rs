@@ -37,12 +37,12 @@ pub enum MembershipError {
     WasRemoved(NodeId),
     /// The number belongs to a server with another data directory.
     #[error(
-        "the cluster knows node {0} with another data directory; if that directory was lost, remove node {0} and start a node with a node number that was never used"
+        "node {0} joined the cluster with another data directory; if that directory was lost, remove node {0} and start a node with a node number that was never used"
     )]
     OtherData(NodeId),
     /// The server uses another data format than the cluster.
     #[error(
-        "node {node} uses data format {its}, but the cluster uses {FORMAT}; run the same version of kvs-node on all nodes"
+        "node {node} uses data format {its}, but the cluster uses format {FORMAT}; run the same version of kvs-node on all nodes"
     )]
     Format {
         /// Number of the server.
@@ -66,7 +66,7 @@ pub enum MembershipError {
     },
     /// After the change, the cluster would have no majority of responding voters. It would stop working, and no command could undo the change.
     #[error(
-        "after this change only {responding} of {voters} voting nodes would respond and have nearly all entries, fewer than a majority; first start the nodes that are down and wait until they have caught up, or remove one of them instead"
+        "this change would leave the cluster without a majority: only {responding} of {voters} voting nodes would respond and be up to date; first start the nodes that are down and wait until they have caught up, or remove a node that is down instead"
     )]
     NoMajority {
         /// Number of voters after the change.

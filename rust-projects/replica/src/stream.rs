@@ -447,7 +447,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_unknown_version_of_a_snapshot() {
+    fn unknown_snapshot_version_is_reported() {
         let bytes = chunks(&pairs(3), 50).concat();
         for (at, (version, format)) in [(6, (9, FORMAT)), (7, (VERSION, 9))] {
             let mut foreign = bytes.clone();

@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_missing_secret_file() {
+    fn error_says_which_secret_file_is_missing() {
         let error = Secret::read(Path::new("/nonexistent/password")).unwrap_err();
         assert!(
             error.to_string().contains("/nonexistent/password"),

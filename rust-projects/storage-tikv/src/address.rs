@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_invalid_part_of_an_address() {
+    fn error_says_which_part_of_an_address_is_invalid() {
         let scheme = |text: &str| Err(AddressError::Scheme(text.into()));
         let node = |text: &str| Err(AddressError::Node(text.into()));
         let space = |text: &str| Err(AddressError::Namespace(text.into()));

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn error_of_a_build_without_tikv_names_the_missing_feature() {
+    fn build_without_tikv_says_which_feature_is_missing() {
         let address = "tikv://127.0.0.1:2379/notes".to_owned();
         let error = storage::Error::WithoutTikv { address }.to_string();
         assert!(error.starts_with("tikv://127.0.0.1:2379/notes:"), "{error}");

@@ -37,7 +37,7 @@ pub enum Error {
         max: usize,
     },
     /// The disk is full. Reads and deletes still work; free space or enlarge the disk, then write again.
-    #[error("no space left on the device of {path}: free some space, deletes and reads still work")]
+    #[error("no space left on the device of {path}: free some space; deletes and reads still work")]
     DiskFull {
         /// File or directory being written.
         path: PathBuf,

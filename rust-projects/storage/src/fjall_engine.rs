@@ -382,7 +382,7 @@ impl Durability for FjallEngine {
 
 impl Checkpoint for FjallEngine {
     fn checkpoint(&self, dir: &Path) -> Result<()> {
-        let fail = |source| Error::io("checkpoint into", dir, source);
+        let fail = |source| Error::io("write a checkpoint to", dir, source);
         RealFs.create_dir_all(dir)?;
         if !RealFs.is_empty(dir)? {
             return Err(fail(std::io::ErrorKind::DirectoryNotEmpty.into()));

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_the_missing_line_of_a_patch_header() {
+    fn error_says_which_line_of_a_patch_header_is_missing() {
         for (line, said) in [
             ("Row: S1", "`Row: ROW`"),
             ("Package: storage", "`Package: NAME`"),

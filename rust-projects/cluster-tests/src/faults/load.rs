@@ -85,7 +85,7 @@ pub(crate) async fn run(shared: Arc<Shared>, clients: usize, per_s: u32, seed: u
     }
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            shared.violated(format!("a client: {error}"));
+            shared.violated(format!("a client task failed: {error}"));
         }
     }
 }
@@ -200,7 +200,7 @@ async fn judge_all(shared: &Arc<Shared>, when: &'static str) {
     }
     while let Some(ended) = tasks.join_next().await {
         if let Err(error) = ended {
-            shared.violated(format!("a search: {error}"));
+            shared.violated(format!("a task that checks a history failed: {error}"));
         }
     }
 }

@@ -299,7 +299,7 @@ async fn judge(
         Clients::Keys(load) => {
             shared.stop.store(true, Ordering::Relaxed);
             if let Err(error) = load.await {
-                shared.violated(format!("the load: {error}"));
+                shared.violated(format!("the task that runs the clients failed: {error}"));
             }
             None
         }

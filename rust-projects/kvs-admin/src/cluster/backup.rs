@@ -51,7 +51,7 @@ impl From<&pb::BackupHead> for Head {
 /// Writes a backup to `file`. The file gets this name once it is complete, checked and durable.
 pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<Kept, Failure> {
     let partial = partial_path(file);
-    if fs::exists(file).map_err(Failure::io("look at", file))? {
+    if fs::exists(file).map_err(Failure::io("access", file))? {
         return Err(Failure::Exists(file.to_owned()));
     }
     let (head, bytes) = write(operator, &partial).await.inspect_err(|_| {

@@ -59,7 +59,7 @@ fn report(recovery: &Recovery) {
             offset = cut.offset,
             bytes = cut.bytes,
             found = cut.what,
-            "removed incomplete writes, never acknowledged, from the end of the log"
+            "removed incomplete writes from the end of the log"
         );
     }
 }

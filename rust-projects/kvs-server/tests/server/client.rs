@@ -57,7 +57,7 @@ fn line(key: &str) -> String {
 }
 
 #[test]
-fn import_error_names_the_line_that_cannot_be_stored() {
+fn import_says_which_line_cannot_be_stored() {
     let without_value = line("a") + "\n{\"key\":\"b\"}\n";
     let with_long_key = line("a") + &line(&"k".repeat(70_000)) + &line("c");
     for (text, place, stored, keys) in [

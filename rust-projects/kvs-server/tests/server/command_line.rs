@@ -117,7 +117,7 @@ fn log_has_version_address_engine_directory_and_sync_policy() {
 }
 
 #[test]
-fn error_names_the_port_that_is_in_use() {
+fn error_says_which_port_is_in_use() {
     let (first, _dir) = Server::in_memory(&[]);
     let addr = first.addr.to_string();
     let dir = tempfile::tempdir().unwrap();

@@ -163,7 +163,10 @@ pub(crate) fn answer(
 ) -> Result<pb::Founder, Status> {
     let from = asked.from;
     if asked.to != own.node {
-        let message = format!("this is node {}, not {}", own.node, asked.to);
+        let message = format!(
+            "the request reached node {}, but was meant for node {}",
+            own.node, asked.to
+        );
         return Err(Status::invalid_argument(message));
     }
     if asked.name != own.name {
@@ -190,7 +193,7 @@ pub(crate) fn answer(
     if own.cluster.is_some() {
         if own.founders.get(&from) != Some(&drawn) {
             return Err(Status::failed_precondition(format!(
-                "the cluster already exists, and node {} knows node {from} with another data directory or not at all; if node {from} lost its directory, \
+                "the cluster already exists, and node {} does not recognize the data directory of node {from}; if node {from} lost its directory, \
                  remove node {from} from the cluster, and start a node with a new id and --join",
                 own.node
             )));

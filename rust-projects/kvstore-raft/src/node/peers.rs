@@ -314,7 +314,7 @@ impl Service {
         }
         if message.to != view.identity.node {
             return Err(Status::invalid_argument(format!(
-                "this is node {}, not {}",
+                "the request reached node {}, but was meant for node {}",
                 view.identity.node, message.to
             )));
         }
@@ -363,8 +363,9 @@ impl Peer for Service {
         let first = stream.message().await?;
         let first = first.ok_or_else(|| Status::data_loss("the snapshot is empty"))?;
         let message = first.message;
-        let message =
-            message.ok_or_else(|| Status::invalid_argument("the snapshot has no message"))?;
+        let message = message.ok_or_else(|| {
+            Status::invalid_argument("the first chunk of the snapshot has no Raft message")
+        })?;
         let (from, PeerMessage::Raft(envelope)) = self.accept(message)? else {
             return Err(Status::invalid_argument(
                 "the snapshot does not begin with a Raft message",

@@ -49,7 +49,9 @@ impl ElectionSafety {
                 if voted != to {
                     return broken(
                         NAME,
-                        format!("server {node} voted for {voted} and {to} in term {term}"),
+                        format!(
+                            "server {node} voted for both server {voted} and server {to} in term {term}"
+                        ),
                     );
                 }
             }

@@ -38,7 +38,7 @@ impl StateMachineSafety {
             return broken(
                 NAME,
                 format!(
-                    "server {} applied {after:?} but knows only {} to be committed",
+                    "server {} applied {after:?} but its commit index is only {}",
                     seen.node, seen.after.committed
                 ),
             );

@@ -17,7 +17,7 @@ impl EngineInner {
         files.create_dir_all(dir)?;
         if !files.is_empty(dir)? {
             let source = std::io::Error::from(std::io::ErrorKind::DirectoryNotEmpty);
-            return Err(Error::io("checkpoint into", dir, source));
+            return Err(Error::io("write a checkpoint to", dir, source));
         }
         // Compaction must not replace segments while their files are being linked.
         let _housekeeping = lock(&self.housekeeping);

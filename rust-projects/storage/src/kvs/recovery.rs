@@ -199,7 +199,7 @@ fn check_torn(path: &Path, damage: &Damage, is_tail: bool) -> Result<()> {
     }
     let what = if is_tail {
         format!(
-            "{}, although the log was durable up to {}",
+            "{}, although the log was durable up to offset {}",
             damage.what, damage.durable
         )
     } else {

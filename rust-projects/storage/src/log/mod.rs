@@ -11,8 +11,9 @@
 //!
 //! - A frame decodes only in the segment and at the offset for which it was written: its checksum covers the segment's
 //!   random salt and its own offset. A payload that contains the bytes of a frame is therefore never mistaken for one.
-//! - Corruption is never mistaken for a torn tail, nor a torn tail for corruption: each frame records up to which
-//!   offset its segment was known to be durable when the frame was encoded ([`Damage::is_torn_tail`]).
+//! - Each frame records up to which offset its segment was known to be durable. Damage before the highest offset that
+//!   an intact frame records is recognized as corruption. Later damage counts as a torn tail, even if it is in fact
+//!   corruption ([`Damage::is_torn_tail`]). A torn tail is never mistaken for corruption.
 //! - Before the first frame is written, the segment is durable under its name, with header and reserved space
 //!   ([`create_segment`]).
 //! - The last writes of an earlier process are made durable before they are used, also after a failed sync

@@ -52,7 +52,10 @@ impl SegmentHeader {
         }
         let format = u32_at(bytes, 8);
         if format > layout.format {
-            return Err(format!("format {format} is newer than {}", layout.format));
+            return Err(format!(
+                "the segment has format {format}, but this program supports only formats up to {}: use a newer version",
+                layout.format
+            ));
         }
         if !layout.segment_kinds.contains(&bytes[7]) {
             return Err(format!("unknown segment kind {}", bytes[7]));

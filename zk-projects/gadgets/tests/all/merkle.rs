@@ -90,7 +90,7 @@ fn position_without_a_leaf_has_no_merkle_path() {
 }
 
 #[test]
-fn error_names_the_missing_merkle_tree_node() {
+fn error_says_which_merkle_tree_node_is_missing() {
     let nodes = BTreeMap::from([((0, 0), Fr::from(1)), ((0, 1), Fr::from(2))]);
     let node = |level, position| Ok::<_, Infallible>(nodes.get(&(level, position)).copied());
     let missing = MerkleError::Missing {

@@ -72,7 +72,7 @@ fn failed_circuit_assertion_is_reported_with_its_source_line() {
 }
 
 #[test]
-fn error_names_missing_unknown_and_excess_circuit_inputs() {
+fn missing_unknown_and_excess_circuit_inputs_are_reported() {
     for (inputs, expected) in [
         (r#""price":200"#, "takes 3 values in all, the input has 2"),
         (

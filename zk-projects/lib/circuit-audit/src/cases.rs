@@ -18,7 +18,7 @@ const MAX_PRODUCTS: usize = 64;
 pub(super) struct Found {
     /// Wires that have only one possible value in both cases.
     pub(super) unique: BTreeSet<u32>,
-    /// Wires that are free only when all constraints multiply them by zero, so that their value has no effect.
+    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every constraint multiplies them by zero.
     pub(super) harmless: BTreeSet<u32>,
 }
 

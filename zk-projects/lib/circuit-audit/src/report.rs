@@ -122,7 +122,8 @@ pub struct Report {
     /// Public inputs that the private inputs alone determine, in other words outputs. If a public input should be computed but is missing
     /// here, the prover can choose its value.
     pub computed: BTreeSet<u32>,
-    /// Harmless hints: wires that are free only when all constraints multiply them by zero. An example is the inverse in an is-zero gadget.
+    /// Wires that the prover can sometimes choose, but without any effect: in those cases, every constraint multiplies them by zero.
+    /// An example is the inverse in an is-zero gadget when the input is 0.
     #[serde(rename = "harmless")]
     pub ignored_hints: BTreeSet<u32>,
     /// The findings, sorted by kind.

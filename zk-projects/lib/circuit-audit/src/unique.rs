@@ -41,7 +41,7 @@ struct Left {
 #[derive(Debug)]
 pub(super) struct Unique {
     known: Vec<bool>,
-    /// Wires that are free only when all constraints multiply them by zero, such as the inverse in an is-zero gadget.
+    /// Wires that the prover can sometimes choose, but without any effect, such as the inverse in an is-zero gadget.
     pub(super) harmless: BTreeSet<u32>,
 }
 

@@ -372,7 +372,7 @@ fn written_proof_inputs_are_read_back() {
 }
 
 #[test]
-fn input_errors_name_the_field_but_never_the_value() {
+fn input_errors_contain_the_field_name_but_never_the_value() {
     let (public, private) = Ours::example(&mut seeded(1));
     let text = input::write::<Ours>(&public, &private, false);
     let with = |from: &str, to: &str| {

@@ -49,7 +49,9 @@ impl<'a> Sections<'a> {
         if found != version {
             return Err(cursor.error_at(
                 4,
-                format!("version {found} is not supported, only {version}"),
+                format!(
+                    "the file has format version {found}, but only version {version} is supported"
+                ),
             ));
         }
         let mut ranges = BTreeMap::new();
@@ -77,7 +79,9 @@ impl<'a> Sections<'a> {
         }
         if cursor.position < bytes.len() {
             let rest = bytes.len() - cursor.position;
-            return Err(cursor.error(format!("{rest} bytes after the last section")));
+            return Err(cursor.error(format!(
+                "the file has {rest} unexpected bytes after the last section"
+            )));
         }
         Ok(Self {
             file: magic,
@@ -157,7 +161,10 @@ impl<'a> Cursor<'a> {
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], FormatError> {
         let rest = &self.bytes[self.position..];
         let Some(taken) = rest.get(..count) else {
-            return Err(self.error(format!("{count} bytes expected, {} left", rest.len())));
+            return Err(self.error(format!(
+                "the data ends too early: {count} bytes expected, {} left",
+                rest.len()
+            )));
         };
         self.position += count;
         Ok(taken)
@@ -245,7 +252,7 @@ impl<'a> Cursor<'a> {
             return Ok(());
         }
         Err(self.error(format!(
-            "{count} {what} of {bytes} bytes do not match the section's length of {} bytes",
+            "{count} {what} of {bytes} bytes each do not match the section's length of {} bytes",
             self.left()
         )))
     }
@@ -268,7 +275,7 @@ impl<'a> Cursor<'a> {
             return Ok(());
         }
         Err(self.error(format!(
-            "{count} {what} of at least {bytes} bytes are declared, but only {} bytes are left",
+            "{count} {what} of at least {bytes} bytes each are declared, but only {} bytes are left",
             self.left()
         )))
     }

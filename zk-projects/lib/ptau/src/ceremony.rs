@@ -37,10 +37,10 @@ pub enum CeremonyError {
     )]
     Truncated,
     /// The contributor's name is too long for the file.
-    #[error("a contribution's name has at most 64 characters")]
+    #[error("a contribution's name must have at most 64 characters")]
     Name,
     /// The beacon's value is empty or too long for the file.
-    #[error("a beacon's value has 1 to 255 bytes")]
+    #[error("a beacon's value must have 1 to 255 bytes")]
     BeaconValue,
     /// The beacon's number of hashes is out of range.
     #[error(

@@ -332,8 +332,9 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<(u32, u32), FormatError> {
         return Err(cursor.error_at(at, problem));
     }
     if !(power..=MAX_POWER + 1).contains(&ceremony_power) {
-        let problem =
-            format!("the original size 2^{ceremony_power} does not fit the size 2^{power}");
+        let problem = format!(
+            "the ceremony's size 2^{ceremony_power} is below the file's size 2^{power} or above the supported maximum"
+        );
         return Err(cursor.error_at(at, problem));
     }
     Ok((power, ceremony_power))

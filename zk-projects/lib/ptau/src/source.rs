@@ -69,16 +69,20 @@ pub fn read_source(cursor: &mut Cursor<'_>) -> Result<Source, FormatError> {
         let at = parameters.offset();
         let tag = parameters.u8()?;
         if tag <= last {
-            return Err(parameters.error_at(at, format!("parameter {tag} after parameter {last}")));
+            return Err(parameters.error_at(
+                at,
+                format!(
+                    "the parameters are out of order: parameter {tag} follows parameter {last}"
+                ),
+            ));
         }
         last = tag;
         match tag {
             parameter::NAME => {
                 let text = read_text(&mut parameters)?.to_vec();
-                name = Some(
-                    String::from_utf8(text)
-                        .map_err(|_| parameters.error_at(at, "a name that is not UTF-8"))?,
-                );
+                name = Some(String::from_utf8(text).map_err(|_| {
+                    parameters.error_at(at, "the contribution's name is not UTF-8")
+                })?);
             }
             parameter::ITERATIONS => iterations_log2 = Some(u32::from(parameters.u8()?)),
             parameter::BEACON => value = Some(read_text(&mut parameters)?.to_vec()),
@@ -133,8 +137,8 @@ fn parameters(source: &Source) -> io::Result<(u8, Vec<u8>)> {
     else {
         return Ok((0, out));
     };
-    let iterations_log2 =
-        u8::try_from(*iterations_log2).map_err(|_| no_room("more than 2^255 iterations"))?;
+    let iterations_log2 = u8::try_from(*iterations_log2)
+        .map_err(|_| no_room("the beacon has more than 2^255 iterations"))?;
     out.extend([parameter::ITERATIONS, iterations_log2, parameter::BEACON]);
     write_text(value, &mut out)?;
     Ok((1, out))
@@ -142,7 +146,7 @@ fn parameters(source: &Source) -> io::Result<(u8, Vec<u8>)> {
 
 fn write_text(text: &[u8], out: &mut Vec<u8>) -> io::Result<()> {
     let length = u8::try_from(text.len())
-        .map_err(|_| no_room("a name or beacon value of more than 255 bytes"))?;
+        .map_err(|_| no_room("a name or beacon value has more than 255 bytes"))?;
     out.push(length);
     out.extend(text);
     Ok(())

@@ -89,7 +89,7 @@ fn membership_of_a_public_value_can_be_proved() {
 }
 
 #[test]
-fn error_names_the_invalid_line_of_a_leaf_file() {
+fn error_says_which_line_of_a_leaf_file_is_invalid() {
     let r = "21888242871839275222246405745257275088548364400416034343698204186575808495617";
     for (text, line) in [("1\n2\nx\n", 3), ("# a\n\n-1", 3), (r, 1), ("1 2", 1)] {
         assert_eq!(read_leaves(text).unwrap_err().line, line, "{text}");

@@ -59,7 +59,7 @@ fn different_service_and_user_names_give_different_hashes() {
 }
 
 #[test]
-fn error_names_the_commitment_if_a_secret_does_not_match() {
+fn wrong_secret_is_reported_as_a_commitment_mismatch() {
     let (public, private) = suite::sample::<Login>(1);
     let changes: [fn(&mut Private); 3] = [
         |private| private.identity += Fr::from(1),

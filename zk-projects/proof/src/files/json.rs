@@ -245,7 +245,7 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
     };
     if document.ic.len().checked_sub(1) != Some(document.public) {
         let problem = format!(
-            "{} points for {} public inputs and the constant 1",
+            "found {} points for {} public inputs; expected one point per input, plus one",
             document.ic.len(),
             document.public
         );

@@ -102,7 +102,7 @@ fn read_header(mut header: Cursor<'_>) -> Result<(R1cs, u64, usize), FormatError
     let public = u64::from(r1cs.public_outputs) + u64::from(r1cs.public_inputs);
     if u64::from(r1cs.wires) < 1 + public {
         let problem = format!(
-            "{} wires are too few for the constant 1 and {public} public wires",
+            "{} wires are too few: the circuit needs {public} public wires and one constant wire",
             r1cs.wires
         );
         return Err(header.error_at(at, problem));
@@ -143,7 +143,10 @@ fn read_row(cursor: &mut Cursor<'_>, wires: u32, matrix: &mut Matrix) -> Result<
         let at = cursor.offset();
         let wire = cursor.u32()?;
         if wire >= wires {
-            return Err(cursor.error_at(at, format!("there is no wire {wire}, only {wires} wires")));
+            return Err(cursor.error_at(
+                at,
+                format!("there is no wire {wire}: the circuit has only {wires} wires"),
+            ));
         }
         let at = cursor.offset();
         let coefficient = read_plain(cursor.take(NUMBER_BYTES)?)

@@ -124,7 +124,7 @@ fn read_header(mut cursor: Cursor<'_>) -> Result<Header, FormatError> {
     if public >= wires {
         return Err(cursor.error_at(
             at,
-            format!("{wires} wires are too few for the constant 1 and {public} public inputs"),
+            format!("{wires} wires are too few: the key needs wires for {public} public inputs and one constant wire"),
         ));
     }
     let at = cursor.offset();
@@ -229,7 +229,10 @@ fn read_coefficients(
         if wire >= header.wires {
             return Err(cursor.error_at(
                 at,
-                format!("there is no wire {wire}, only {} wires", header.wires),
+                format!(
+                    "there is no wire {wire}: the circuit has only {} wires",
+                    header.wires
+                ),
             ));
         }
         let value = read_doubled_montgomery(cursor.take(NUMBER_BYTES)?)

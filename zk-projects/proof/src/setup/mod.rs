@@ -41,7 +41,7 @@ pub use local::{CONTRIBUTOR, insecure_setup, is_insecure};
 pub enum SetupError {
     /// The circuit has more constraints and public inputs than the largest domain has room for.
     #[error(
-        "the circuit needs a domain of 2^{domain_log2}, but the maximum is 2^{max}",
+        "the circuit needs a domain of size 2^{domain_log2}, but the maximum is 2^{max}",
         max = crate::key::MAX_DOMAIN_LOG2
     )]
     TooLarge {

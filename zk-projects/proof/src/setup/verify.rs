@@ -61,7 +61,7 @@ pub enum InvalidKey {
     #[error("delta in G1 does not match the last contribution")]
     DeltaG1,
     /// The key's delta in G2 is not the same multiple of the generator as delta in G1, or is not in the subgroup.
-    #[error("delta in G2 is not the same number as in G1")]
+    #[error("delta in G2 does not match delta in G1")]
     DeltaG2,
     /// A part of the key was not divided by delta. Contains the part's name.
     #[error("{0} does not match the circuit and the delta of the key")]

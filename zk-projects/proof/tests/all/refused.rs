@@ -123,7 +123,7 @@ fn header_counts_that_contradict_the_file_are_refused() {
     let labels = section(&bytes, 3);
     assert_refused(&with(&bytes, at, &[0xff; 4]), labels, "labels");
     // More public inputs than wires.
-    let too_few = "too few for the constant 1";
+    let too_few = "wires are too few";
     assert_refused(&with(&bytes, at + 8, &[0xff; 4]), at, too_few);
     let bytes = golden("multiplier", ZKEY);
     let at = section(&bytes, 2) + 2 * 36;
@@ -137,7 +137,11 @@ fn header_counts_that_contradict_the_file_are_refused() {
 fn references_to_missing_wires_and_rows_are_refused() {
     let bytes = golden("multiplier", R1CS);
     let at = section(&bytes, 2) + 4;
-    assert_refused(&with(&bytes, at, &[4]), at, "there is no wire 4, only 4");
+    assert_refused(
+        &with(&bytes, at, &[4]),
+        at,
+        "there is no wire 4: the circuit has only 4",
+    );
     let bytes = golden("multiplier", ZKEY);
     let at = section(&bytes, 4) + 4;
     assert_refused(&with(&bytes, at, &[2]), at, "matrix 2");

@@ -79,7 +79,7 @@ pub enum WalletError {
     },
     /// The balance is large enough, but the two largest notes together are not.
     #[error(
-        "the transfer needs {needed}, but a transfer can spend only two notes, and the two largest have {largest} together: first merge notes with a transfer to yourself"
+        "the transfer needs {needed} tokens, but can spend only two notes, and the two largest have {largest} tokens together: first merge notes with a transfer to yourself"
     )]
     Scattered {
         /// Amount that the transfer needs.

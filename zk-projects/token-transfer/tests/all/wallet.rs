@@ -148,7 +148,7 @@ fn a_transfer_spends_at_most_two_notes() {
     let expected = "the balance is too small: the transfer needs 22, the wallet has 21";
     assert_eq!(error, expected);
     let error = ann.prepare(&to_ben(17), random).unwrap_err().to_string();
-    let expected = "the transfer needs 17, but a transfer can spend only two notes, and the two largest have 16 together";
+    let expected = "the transfer needs 17 tokens, but can spend only two notes, and the two largest have 16 tokens together";
     assert!(error.starts_with(expected), "{error}");
     let (merge, then) = (payment(ann.keys().address(), 16), to_ben(21));
     execute(&mut ann, &mut ben, &merge, random);

@@ -138,7 +138,7 @@ fn read_window(reader: &dyn Reader) -> Result<u64, Failure> {
     let bytes: Result<[u8; 8], _> = Bytes::as_ref(&bytes).try_into();
     bytes.map(u64::from_be_bytes).map_err(|_| {
         Failure::Broken(
-            "the oracle's window is not eight bytes long; run `kvs-admin verify`".into(),
+            "the stored upper limit of the timestamp oracle is not eight bytes long; run `kvs-admin verify`".into(),
         )
     })
 }

@@ -190,7 +190,9 @@ impl Pd for PlacementService {
         let is_before = !region.end.is_empty() && region.end <= key;
         Ok(Response::new(match is_before {
             true => self.region().await?,
-            false => self.no_region(format!("there is no region before the one of key {key:?}")),
+            false => self.no_region(format!(
+                "there is no region before the region that holds key {key:?}"
+            )),
         }))
     }
 
@@ -329,8 +331,9 @@ async fn give_timestamps(
 ) {
     let shared = service.store.shared();
     let node = shared.look().identity.node;
-    let ended =
-        || Status::unavailable("this node is not the leader: ask another node for the members");
+    let ended = || {
+        Status::unavailable("this node is not the leader: ask another node for the list of members")
+    };
     let mut pause_until = None;
     loop {
         if let Some(until) = pause_until.take() {

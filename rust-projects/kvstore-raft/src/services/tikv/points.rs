@@ -16,7 +16,7 @@ use super::work::detached;
 /// [`Failure::Broken`].
 pub(super) fn safe_points(view: &dyn Reader) -> Result<SafePoints, Failure> {
     safe_points::read(view)?.ok_or_else(|| {
-        Failure::Broken("the safe points are of another version; run `kvs-admin verify`".into())
+        Failure::Broken("the stored safe points of garbage collection have an unknown format; run `kvs-admin verify`".into())
     })
 }
 

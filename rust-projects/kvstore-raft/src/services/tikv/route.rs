@@ -110,7 +110,7 @@ pub(super) fn check_version(api: Api, context: &Context) -> Result<()> {
             "2",
             "give the client a keyspace, as with `Config::with_default_keyspace()`",
         ),
-        Api::V1Raw | Api::V1Transactional => ("1", "give the client no keyspace"),
+        Api::V1Raw | Api::V1Transactional => ("1", "configure the client without a keyspace"),
     };
     let asked = match asked {
         ApiVersion::V1 => "1",

@@ -60,7 +60,8 @@ fn read(so_far: &AtomicUsize, records: usize) -> storage::Result<()> {
         // No client sees this error, because the work is started again.
         true => Err(Error::Backend {
             engine: EngineKind::Kvs,
-            message: "too many records for the first attempt".into(),
+            message: "the request reads too many records for a quick attempt and must be run again"
+                .into(),
         }),
         false => Ok(()),
     }
