@@ -18,6 +18,8 @@ pub enum CommandKind {
     Read,
     /// The command may write data.
     Write,
+    /// The command runs or stores a script, and may write data; [`crate::Scripts`] executes it.
+    Script,
     /// The command concerns only the connection; [`crate::Session`] executes it.
     Connection,
 }
@@ -69,6 +71,13 @@ const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> S
     }
 }
 
+const fn script(name: &'static str, arity: i8) -> Spec {
+    Spec {
+        flow: CommandKind::Script,
+        ..read(name, arity, NO_KEYS, crate::scripts::run).since(Version::V0_2)
+    }
+}
+
 const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
     Spec {
         flow: CommandKind::Connection,
@@ -89,6 +98,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("DEL", -2, ALL_KEYS, generic::del),
     connection("DISCARD", 1, NO_KEYS),
     read("ECHO", 2, NO_KEYS, generic::echo),
+    script("EVAL", -3),
+    script("EVALSHA", -3),
+    script("EVALSHA_RO", -3),
+    script("EVAL_RO", -3),
     connection("EXEC", 1, NO_KEYS),
     read("EXISTS", -2, ALL_KEYS, generic::exists),
     write("EXPIRE", -3, ONE_KEY, expiry::expire),
@@ -123,6 +136,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("READWRITE", 1, NO_KEYS),
     connection("RESET", 1, NO_KEYS),
     read("SCAN", -2, NO_KEYS, scan::scan),
+    script("SCRIPT", -2),
     connection("SELECT", 2, NO_KEYS),
     write("SET", -3, ONE_KEY, strings::set),
     write("SETEX", 4, ONE_KEY, strings::setex),
@@ -166,6 +180,11 @@ impl<'a> Command<'a> {
         Ok(Self { spec, args })
     }
 
+    /// Returns whether a command has this name, ignoring case.
+    pub fn exists(name: &[u8]) -> bool {
+        find(name).is_some()
+    }
+
     /// Returns the name in capitals.
     pub fn name(&self) -> &'static str {
         self.spec.name
@@ -178,7 +197,7 @@ impl<'a> Command<'a> {
 
     /// Returns whether the command may write.
     pub fn is_write(&self) -> bool {
-        self.spec.flow == CommandKind::Write
+        matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
     }
 
     /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and FLUSHDB, have none.

@@ -17,6 +17,8 @@ pub struct Context<'a> {
     pub now_ms: u64,
     /// Limits of the engine to which the changes are written. A command with a longer key or value gets an error reply.
     pub limits: Limits,
+    /// The interpreter for scripts. Without one, scripts get an error reply.
+    pub scripts: Option<&'a dyn crate::Scripts>,
     /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes nothing, so all replicas of the data need the same
     /// value.
     pub max_reply_bytes: usize,

@@ -215,7 +215,7 @@ pub fn clear(batch: &mut Batch) {
 }
 
 /// Returns the number of bytes by which a change counts towards the engine's limit on batches.
-pub(crate) fn op_bytes(op: &Op) -> usize {
+pub fn op_bytes(op: &Op) -> usize {
     match op {
         Op::Put { key, value } => key.len() + value.len(),
         Op::Delete { key } => key.len(),

@@ -287,6 +287,7 @@ mod tests {
                 version: crate::Version::LATEST,
                 now_ms: 0,
                 limits: engine.limits(),
+                scripts: None,
                 max_reply_bytes: usize::MAX,
                 cursors: &cursors,
             };

@@ -102,6 +102,7 @@ impl Client {
                 version: commands::Version::LATEST,
                 now_ms: 0,
                 limits: Limits::default(),
+                scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
                 cursors: &ScanCursors::default(),
             },

@@ -315,6 +315,7 @@ fn decide(reader: &dyn Reader, now_ms: u64, words: &[String]) -> (Reply, Batch) 
         version: commands::Version::LATEST,
         now_ms,
         limits: Limits::default(),
+        scripts: None,
         max_reply_bytes: usize::MAX,
         cursors: &ScanCursors::default(),
     };

@@ -48,6 +48,7 @@ fn handle(
             version: commands::Version::LATEST,
             now_ms: 0,
             limits: Limits::default(),
+            scripts: None,
             max_reply_bytes: usize::MAX,
             cursors: &ScanCursors::default(),
         },

@@ -67,6 +67,7 @@ impl<'a> Moment<'a> {
             now_ms: self.now_ms,
             // Use fixed limits, because those of the engines may differ between servers.
             limits: Limits::default(),
+            scripts: None,
             max_reply_bytes: MAX_REPLY_BYTES,
             cursors: self.cursors,
         }

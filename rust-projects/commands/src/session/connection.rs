@@ -337,7 +337,7 @@ fn describe(spec: &Spec) -> Reply {
     let flag = match spec.flow {
         CommandKind::Read => "readonly",
         CommandKind::Write => "write",
-        CommandKind::Connection => "noscript",
+        CommandKind::Connection | CommandKind::Script => "noscript",
     };
     let (first, last, step) = spec.keys;
     let mut entry = vec![

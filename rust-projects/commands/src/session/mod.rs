@@ -23,7 +23,7 @@
 //! ```
 
 mod connection;
-mod subcommand;
+pub(crate) mod subcommand;
 mod transaction;
 
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Subcommands of CLIENT, COMMAND and CONFIG. An unknown subcommand or a wrong number of arguments is refused at once, even after MULTI.
+//! Subcommands of commands such as CLIENT. An unknown subcommand or a wrong number of arguments is refused at once, even after MULTI.
 
 use wire::Reply;
 
@@ -27,12 +27,20 @@ const COMMAND: &[Subcommand] = &[
     ("LIST", -2),
 ];
 const CONFIG: &[Subcommand] = &[("GET", -3), ("HELP", 2)];
+const SCRIPT: &[Subcommand] = &[
+    ("EXISTS", -3),
+    ("FLUSH", -2),
+    ("HELP", 2),
+    ("KILL", 2),
+    ("LOAD", 3),
+];
 
 fn subcommands(command: &str) -> &'static [Subcommand] {
     match command {
         "CLIENT" => CLIENT,
         "COMMAND" => COMMAND,
         "CONFIG" => CONFIG,
+        "SCRIPT" => SCRIPT,
         _ => &[],
     }
 }
@@ -61,7 +69,7 @@ pub(super) fn check(command: &Command<'_>) -> Result<(), Reply> {
 }
 
 /// Returns a help text with the subcommands of `command`.
-pub(super) fn help(command: &str) -> Reply {
+pub(crate) fn help(command: &str) -> Reply {
     let names = subcommands(command).iter().map(|(name, _)| *name);
     let title = format!("{command} <subcommand> [<arg> ...]. Subcommands are:");
     let lines = std::iter::once(title.into()).chain(names.map(Into::into));

@@ -151,6 +151,7 @@ impl World {
                 version: commands::Version::LATEST,
                 now_ms: self.now_ms,
                 limits: self.limits,
+                scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
                 cursors: &self.cursors,
             },

@@ -7,12 +7,14 @@
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use commands::{
-    Context, Decision, ScanCursors, ServerInfo, Session, SessionContext, WatchTable, keyspace,
+    Context, Decision, ScanCursors, Scripts, ServerInfo, Session, SessionContext, WatchTable,
+    keyspace,
 };
+use scripting::Interpreter;
 use storage::{Batch, Durability, Limits, Seq};
 use wire::Protocol;
 
@@ -30,6 +32,7 @@ pub(crate) struct Executor {
 }
 
 struct State {
+    scripts: Interpreter,
     watches: WatchTable,
     cursors: ScanCursors,
     /// Changes of the current command; reused to save allocations.
@@ -58,6 +61,7 @@ impl Executor {
             },
             max_reply_bytes: config.max_message_bytes(),
             state: Mutex::new(State {
+                scripts: Interpreter::new(scripting::system_clock),
                 watches: WatchTable::new(),
                 cursors: ScanCursors::new(now_ms),
                 batch: Batch::new(),
@@ -79,6 +83,7 @@ impl Executor {
             decider: self,
             has_failed: self.committer.has_failed(),
             read_bytes: AtomicUsize::new(0),
+            script_time: Duration::ZERO,
             state,
         }
     }
@@ -110,6 +115,8 @@ pub(crate) struct Pipeline<'a> {
     /// True after a failed commit. The engine then refuses writes, and reads must not return changes that were never acknowledged.
     has_failed: bool,
     read_bytes: AtomicUsize,
+    /// Time that the scripts of the requests so far have taken.
+    pub(crate) script_time: Duration,
 }
 
 impl Pipeline<'_> {
@@ -143,6 +150,7 @@ impl Pipeline<'_> {
                 version: commands::Version::LATEST,
                 now_ms: state.now_ms,
                 limits: self.decider.limits,
+                scripts: Some(&state.scripts),
                 max_reply_bytes: self.decider.max_reply_bytes,
                 cursors: &state.cursors,
             },
@@ -155,6 +163,7 @@ impl Pipeline<'_> {
             Ok(Decision::Close(reply)) => (reply, AfterReply::Close),
             Err(error) => (error.to_reply(), AfterReply::GoOn),
         };
+        self.script_time += state.scripts.end_request();
         let pending = state.pending.get_mut();
         if session.protocol() != protocol {
             // HELLO changes the encoding of later replies only, so finish the earlier replies first.

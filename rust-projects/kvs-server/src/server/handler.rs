@@ -1,6 +1,7 @@
 //! Executes the requests of a connection, and holds back the replies until the writes are durable.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use commands::Session;
 use resp_server::{Client, Handler, Memory, Next, Requests};
@@ -17,6 +18,8 @@ const BURST_REQUESTS: usize = 1024;
 const BURST_REPLY_BYTES: usize = 1 << 20;
 /// Number of bytes read from the engine after which a burst ends, so that other connections do not wait long.
 const BURST_READ_BYTES: usize = 64 << 20;
+/// Time spent in scripts after which a burst ends.
+const BURST_SCRIPT_TIME: Duration = Duration::from_millis(10);
 
 /// The part of a connection that executes the client's requests.
 pub(crate) struct ClientHandler {
@@ -70,6 +73,7 @@ impl ClientHandler {
             if count == BURST_REQUESTS
                 || replies.len() >= BURST_REPLY_BYTES
                 || burst.read_bytes() >= BURST_READ_BYTES
+                || burst.script_time >= BURST_SCRIPT_TIME
             {
                 break Next::Again;
             }

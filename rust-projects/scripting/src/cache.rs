@@ -1,0 +1,69 @@
+//! The scripts that EVALSHA can execute. They are stored in the engine, so all nodes of a cluster know the same scripts.
+//!
+//! ```text
+//!   x source        ->  total size of the scripts from this source, u64 big-endian
+//!   x source hash   ->  text of the script
+//! ```
+//!
+//! When the scripts from one source exceed [`MAX_BYTES`], all of them are removed. Clients then get the error NOSCRIPT and send their scripts again.
+
+use bytes::Bytes;
+use storage::{Batch, KeyRange, Reader, Result};
+
+use crate::script::Script;
+
+const COLUMN: u8 = b'x';
+const MAX_BYTES: u64 = 8 << 20;
+/// Bytes that each script counts in addition to its text. This limits the number of scripts.
+const OVERHEAD_BYTES: u64 = 1024;
+const HASH_DIGITS: usize = 40;
+
+/// The command that added a script. Each has its own limit, so that many different scripts from EVAL do not remove those from SCRIPT LOAD.
+#[derive(Clone, Copy)]
+pub(crate) enum Source {
+    Load = 0,
+    Eval = 1,
+}
+
+fn key(source: Source, sha: &[u8]) -> Vec<u8> {
+    [&[COLUMN, source as u8], &sha.to_ascii_lowercase()[..]].concat()
+}
+
+/// Returns the text of the script with the hash `sha`.
+pub(crate) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
+    if sha.len() != HASH_DIGITS {
+        return Ok(None);
+    }
+    match reader.get(&key(Source::Load, sha))? {
+        None => reader.get(&key(Source::Eval, sha)),
+        found => Ok(found),
+    }
+}
+
+pub(crate) fn add(
+    reader: &dyn Reader,
+    script: &Script,
+    source: Source,
+    batch: &mut Batch,
+) -> Result<()> {
+    let script_key = key(source, script.sha.as_bytes());
+    if reader.contains(&script_key)? {
+        return Ok(());
+    }
+    let prefix = key(source, b"");
+    let stored = reader.get(&prefix)?.unwrap_or_default();
+    let mut total = stored.first_chunk().copied().map_or(0, u64::from_be_bytes);
+    let size = script.text.len() as u64 + OVERHEAD_BYTES;
+    if total > MAX_BYTES - size {
+        batch.delete_range(KeyRange::prefix(&prefix));
+        total = 0;
+    }
+    batch.put(prefix, (total + size).to_be_bytes().to_vec());
+    // Copy the text, because it may keep a large read buffer alive.
+    batch.put(script_key, script.text.to_vec());
+    Ok(())
+}
+
+pub(crate) fn clear(batch: &mut Batch) {
+    batch.delete_range(KeyRange::prefix(&[COLUMN]));
+}

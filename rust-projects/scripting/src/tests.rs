@@ -1,0 +1,220 @@
+use bytes::BytesMut;
+use commands::{Command, ScanCursors, Version};
+use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
+use wire::{Protocol, RequestParser};
+
+use super::*;
+
+/// A clock that advances by one millisecond each time it is read.
+fn fast_clock() -> Duration {
+    thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+    Duration::from_millis(READS.replace(READS.get() + 1))
+}
+
+fn stopped_clock() -> Duration {
+    Duration::ZERO
+}
+
+struct Store {
+    engine: MemoryEngine,
+    scripts: Interpreter,
+}
+
+impl Store {
+    fn new(clock: Clock) -> Self {
+        Self {
+            engine: MemoryEngine::new(),
+            scripts: Interpreter::new(clock),
+        }
+    }
+
+    /// Returns the reply in RESP2, with spaces for line breaks.
+    fn send(&self, args: &[impl AsRef<[u8]>]) -> String {
+        let args: Vec<_> = args
+            .iter()
+            .map(|arg| Bytes::copy_from_slice(arg.as_ref()))
+            .collect();
+        let context = Context {
+            reader: &self.engine,
+            version: Version::LATEST,
+            now_ms: 1,
+            limits: Limits::default(),
+            scripts: Some(&self.scripts),
+            max_reply_bytes: usize::MAX,
+            cursors: &ScanCursors::new(1),
+        };
+        let (mut batch, mut text) = (Batch::new(), Vec::new());
+        let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
+        reply.unwrap().encode(Protocol::Resp2, &mut text);
+        self.engine.write(&batch).unwrap();
+        String::from_utf8_lossy(&text)
+            .trim_end()
+            .replace("\r\n", " ")
+    }
+
+    fn eval(&self, code: &str) -> String {
+        self.scripts.end_request();
+        self.send(&["EVAL", code, "0"])
+    }
+
+    /// Checks that `code` exceeds `limit`, that its write is undone, and that the next script works.
+    fn expect_stop(&self, code: &str, limit: Limit) {
+        let reply = self.eval(&format!("redis.call('set', 'written', 1) {code}"));
+        assert!(reply.ends_with(&limit.to_string()), "{code}: {reply}");
+        assert_eq!(self.eval("return redis.call('exists', 'written')"), ":0");
+    }
+}
+
+#[test]
+fn scripts_get_the_same_replies_as_in_redis() {
+    test_support::check_scenarios(env!("CARGO_MANIFEST_DIR"), |scenario| {
+        let store = Store::new(stopped_clock);
+        let play = |line: &str| match line.split_once("> ") {
+            Some(("lua", code)) => format!("{line}\n  {}\n", store.eval(code)),
+            Some(("", request)) => {
+                let mut bytes = BytesMut::from(&*format!("{request}\r\n"));
+                let parsed = RequestParser::new(wire::Limits::default()).parse(&mut bytes);
+                format!("{line}\n  {}\n", store.send(&parsed.unwrap().unwrap().args))
+            }
+            _ => format!("{line}\n"),
+        };
+        scenario
+            .lines()
+            .filter(|line| !line.starts_with("  "))
+            .map(play)
+            .collect()
+    });
+}
+
+#[test]
+fn script_cannot_evade_the_time_limit() {
+    let store = Store::new(fast_clock);
+    for code in [
+        "spin()",
+        "while true do pcall(spin) end",
+        "return pcall(pcall, pcall, spin)",
+        "xpcall(spin, spin)",
+        "xpcall(error, spin)",
+        "local function again() return again() end again()",
+        "string.find(('a'):rep(99), ('a*'):rep(50) .. 'b')",
+        "local _ = ('a'):rep(99):gsub(('.-'):rep(50) .. 'b', '')",
+        "string.match(('('):rep(1e6), '%b()')",
+        "while true do string.rep('', 2 ^ 31 - 1) end",
+        "table.insert({}, -2 ^ 31, 1)",
+        "table.sort({('a'):rep(7000):byte(1, -1)}, rawequal)",
+        "math.max(('a'):rep(7900):byte(1, -1))",
+        "cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')",
+    ] {
+        let code = format!("local function spin() while true do end end {code}");
+        store.expect_stop(&code, Limit::Time);
+    }
+}
+
+#[test]
+fn scripts_of_one_request_share_the_time_limit() {
+    let store = Store::new(fast_clock);
+    let code = "for i = 1, 20000 do end return 1";
+    assert_eq!([store.eval(code), store.eval(code)], [":1", ":1"]);
+    assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
+}
+
+#[test]
+fn script_cannot_evade_the_memory_limits() {
+    let store = Store::new(stopped_clock);
+    for (code, limit) in [
+        ("pcall(string.rep, 'a', 1 / 0)", Limit::Memory),
+        (
+            "local t = {} for i = 1, 99 do t[i] = select(2, pcall(redis.call, 'echo', i .. big)) end",
+            Limit::Memory,
+        ),
+        (
+            "for i = 1, 20 do pcall(redis.pcall, 'set', i, big) end",
+            Limit::Changes,
+        ),
+        (
+            "local t = {} for i = 1, 999 do t[i] = big end redis.pcall('del', unpack(t))",
+            Limit::Command,
+        ),
+        (
+            "local t = big for i = 1, 25 do t = {t, t} end return t",
+            Limit::Reply,
+        ),
+        ("local t = {} t[1] = t return t", Limit::Depth),
+        ("local t = {} t.map = t return t", Limit::Depth),
+    ] {
+        store.expect_stop(&format!("local big = ('a'):rep(1e6) {code}"), limit);
+    }
+}
+
+#[test]
+fn script_cannot_reach_dangerous_functions() {
+    let store = Store::new(stopped_clock);
+    let names = "load loadstring loadfile dofile require package io os debug print newproxy collectgarbage getfenv setfenv coroutine";
+    for name in names.split(' ') {
+        let reply = store.eval(&format!("return _G.{name}"));
+        assert!(reply.contains("nonexistent global variable"), "{name}");
+    }
+    let hidden = "return string.dump or ('').dump or ('').gfind or getmetatable('') or getmetatable(_G) or 7";
+    assert_eq!(store.eval(hidden), ":7");
+}
+
+#[test]
+fn known_attacks_on_the_interpreter_get_an_error() {
+    let store = Store::new(stopped_clock);
+    for (code, message) in [
+        ("\x1bLuaQ", "binary chunk"),
+        ("unpack({}, -2 ^ 31, 2 ^ 31 - 1)", "too many results"),
+        ("unpack({}, 0, 2 ^ 31 - 1)", "too many results"),
+        (
+            "string.find(('a'):rep(3e5), ('a?'):rep(3e5))",
+            "too complex",
+        ),
+        (
+            "local function f() return tostring(setmetatable({}, {__tostring = f})) end f()",
+            "stack overflow",
+        ),
+        (
+            "error(setmetatable({}, {__index = error, __tostring = error}))",
+            "unknown error",
+        ),
+        (&"(".repeat(9000), "too many syntax levels"),
+        (&" ".repeat(70_000), "the limit is 65536"),
+    ] {
+        let reply = store.eval(code);
+        assert!(
+            reply.starts_with("-ERR") && reply.contains(message),
+            "{reply}"
+        );
+    }
+}
+
+#[test]
+fn script_leaves_nothing_for_the_next_script() {
+    let store = Store::new(stopped_clock);
+    let code =
+        "local seen = {rawget(_G, 'x') or 0, #table, string.len('ab'), redis.call('echo', 'a')}
+        rawset(_G, 'x', 1) table.insert(table, 1) string.len = error redis.call = error
+        return seen";
+    assert_eq!(
+        [store.eval(code), store.eval(code)],
+        ["*4 :0 :0 :2 $1 a"; 2]
+    );
+    let code = "local number = math.random(1e9) math.randomseed(1) return number";
+    store.eval(code);
+    assert_ne!(store.eval(code), store.eval(code));
+}
+
+#[test]
+fn script_cache_is_bounded_and_keeps_loaded_scripts() {
+    let store = Store::new(stopped_clock);
+    store.send(&["SCRIPT", "LOAD", "return 1"]);
+    for number in 0..150 {
+        store.eval(&format!("return {number:60000}"));
+    }
+    let stored = store.engine.scan(&KeyRange::all(), Direction::Forward);
+    assert!(stored.map(|pair| pair.unwrap().1.len()).sum::<usize>() < 8 << 20);
+    assert_eq!(
+        store.send(&["EVALSHA", &script::sha1_hex(b"return 1"), "0"]),
+        ":1"
+    );
+}
