@@ -5,7 +5,9 @@ use storage::Batch;
 use wire::Reply;
 
 use crate::error::{Outcome, Stop, settle};
-use crate::{Context, Result, Version, counters, expiry, generic, scan, strings};
+use crate::{
+    Context, Database, Result, Version, counters, expiry, generic, inspect, scan, strings,
+};
 
 /// A function that executes one command and adds its changes to the batch. The arguments begin with the command's name, and their number is already
 /// checked.
@@ -50,6 +52,7 @@ const MAX_NAME_BYTES: usize = 16;
 
 const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
 const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
+const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
 const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
 const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
 
@@ -92,6 +95,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("CLIENT", -2, NO_KEYS),
     connection("COMMAND", -1, NO_KEYS),
     connection("CONFIG", -2, NO_KEYS),
+    write("COPY", -3, TWO_KEYS, generic::copy).since(Version::V0_2),
     read("DBSIZE", 1, NO_KEYS, generic::dbsize),
     write("DECR", 2, ONE_KEY, counters::decr),
     write("DECRBY", 3, ONE_KEY, counters::decrby),
@@ -107,9 +111,10 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("EXPIRE", -3, ONE_KEY, expiry::expire),
     write("EXPIREAT", -3, ONE_KEY, expiry::expireat),
     read("EXPIRETIME", 2, ONE_KEY, expiry::expiretime),
-    write("FLUSHALL", -1, NO_KEYS, generic::flush),
-    write("FLUSHDB", -1, NO_KEYS, generic::flush),
+    write("FLUSHALL", -1, NO_KEYS, generic::flushall),
+    write("FLUSHDB", -1, NO_KEYS, generic::flushdb),
     read("GET", 2, ONE_KEY, strings::get),
+    read("GETBIT", 3, ONE_KEY, strings::getbit).since(Version::V0_2),
     write("GETDEL", 2, ONE_KEY, strings::getdel),
     write("GETEX", -2, ONE_KEY, strings::getex),
     read("GETRANGE", 4, ONE_KEY, strings::getrange),
@@ -120,10 +125,12 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
     connection("INFO", -1, NO_KEYS),
     read("KEYS", 2, NO_KEYS, scan::keys),
+    read("MEMORY", -2, NO_KEYS, inspect::memory).since(Version::V0_2),
     read("MGET", -2, ALL_KEYS, strings::mget),
     write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
     write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
     connection("MULTI", 1, NO_KEYS),
+    read("OBJECT", -2, NO_KEYS, inspect::object).since(Version::V0_2),
     write("PERSIST", 2, ONE_KEY, expiry::persist),
     write("PEXPIRE", -3, ONE_KEY, expiry::pexpire),
     write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat),
@@ -132,17 +139,25 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("PSETEX", 4, ONE_KEY, strings::psetex),
     read("PTTL", 2, ONE_KEY, expiry::pttl),
     connection("QUIT", -1, NO_KEYS),
+    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).since(Version::V0_2),
     connection("READONLY", 1, NO_KEYS),
     connection("READWRITE", 1, NO_KEYS),
+    write("RENAME", 3, TWO_KEYS, generic::rename).since(Version::V0_2),
+    write("RENAMENX", 3, TWO_KEYS, generic::renamenx).since(Version::V0_2),
     connection("RESET", 1, NO_KEYS),
     read("SCAN", -2, NO_KEYS, scan::scan),
     script("SCRIPT", -2),
-    connection("SELECT", 2, NO_KEYS),
+    Spec {
+        run: generic::select,
+        ..connection("SELECT", 2, NO_KEYS)
+    },
     write("SET", -3, ONE_KEY, strings::set),
+    write("SETBIT", 4, ONE_KEY, strings::setbit).since(Version::V0_2),
     write("SETEX", 4, ONE_KEY, strings::setex),
     write("SETNX", 3, ONE_KEY, strings::setnx),
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
+    read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
     read("TOUCH", -2, ALL_KEYS, generic::exists),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
@@ -200,6 +215,22 @@ impl<'a> Command<'a> {
         matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
     }
 
+    /// Returns true for MSET, and for SET without options. What these commands read depends on the [`crate::LocalState`] of the server.
+    pub fn is_blind(&self) -> bool {
+        matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
+    }
+
+    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that of `context`.
+    pub fn database_after(&self, context: &Context<'_>) -> Database {
+        self.selected(context.version).unwrap_or(context.database)
+    }
+
+    /// Returns the database that this command selects, or `None` if it is not a valid SELECT at `version`.
+    pub fn selected(&self, version: Version) -> Option<Database> {
+        let index = self.args.get(1).filter(|_| self.name() == "SELECT")?;
+        generic::database(index, version).ok()
+    }
+
     /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and FLUSHDB, have none.
     pub fn keys(&self) -> impl Iterator<Item = &'a Bytes> + use<'a> {
         let (first, last, step) = self.spec.keys;
@@ -219,7 +250,12 @@ impl<'a> Command<'a> {
         if context.version < self.spec.since {
             return Ok(self.spec.since.needed_for(self.spec.name));
         }
-        settle((self.spec.run)(self.args, context, batch))
+        let before = batch.len();
+        let outcome = (self.spec.run)(self.args, context, batch);
+        if outcome.is_err() {
+            batch.truncate(before);
+        }
+        settle(outcome)
     }
 }
 

@@ -3,8 +3,8 @@
 use storage::{Limits, Reader};
 
 use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
-use crate::keyspace;
-use crate::{ScanCursors, Version};
+use crate::keyspace::{self, Database};
+use crate::{LocalState, Version};
 
 /// The input for the execution of a command: the data, the time, and the limits.
 #[derive(Clone, Copy)]
@@ -22,11 +22,17 @@ pub struct Context<'a> {
     /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes nothing, so all replicas of the data need the same
     /// value.
     pub max_reply_bytes: usize,
-    /// The positions of the SCAN commands in progress.
-    pub cursors: &'a ScanCursors,
+    /// The selected database. [`crate::Session::handle`] replaces it by the database of its connection.
+    pub database: Database,
+    /// The state that the server keeps in memory for this data.
+    pub local: &'a LocalState,
 }
 
 impl Context<'_> {
+    pub(crate) fn in_database(self, database: Database) -> Self {
+        Self { database, ..self }
+    }
+
     /// Refuses the command if `key` is too long for the engine.
     pub(crate) fn check_key(&self, key: &[u8]) -> Outcome<()> {
         let max = self

@@ -6,7 +6,7 @@ use wire::Reply;
 
 use crate::Context;
 use crate::error::{NOT_AN_INTEGER, Outcome, refuse};
-use crate::keyspace;
+use crate::keyspace::{Head, Slot};
 use crate::number::{Decimal, NotDecimal, parse_i64};
 use crate::strings::integer;
 
@@ -41,24 +41,25 @@ pub(crate) fn decrby(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn incrbyfloat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     context.check_key(key)?;
-    let old = context.get(key)?;
-    let number = match &old {
-        Some(old) => decimal(&old.payload)?,
+    let slot = Slot::read(context, key)?;
+    let number = match slot.head().map(Head::inline) {
+        Some(Some(text)) => decimal(text)?,
+        Some(None) => return refuse(NOT_A_FLOAT),
         None => decimal(b"0")?,
     };
     let Some(sum) = number.checked_add(decimal(&args[2])?) else {
         return refuse(INFINITE);
     };
     let text = sum.to_string();
-    keyspace::replace(batch, key, &old.unwrap_or_default(), &[text.as_bytes()]);
+    slot.set_inline(batch, text.as_bytes())?;
     Ok(Reply::bulk(text))
 }
 
 fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> Outcome {
     context.check_key(key)?;
-    let old = context.get(key)?;
-    let number = match &old {
-        Some(old) => parse_i64(&old.payload),
+    let slot = Slot::read(context, key)?;
+    let number = match slot.head().map(Head::inline) {
+        Some(text) => text.and_then(|text| parse_i64(text)),
         None => Some(0),
     };
     let Some(number) = number else {
@@ -68,7 +69,7 @@ fn add(key: &[u8], increment: i64, context: &Context<'_>, batch: &mut Batch) -> 
         return refuse(OVERFLOW);
     };
     let text = sum.to_string();
-    keyspace::replace(batch, key, &old.unwrap_or_default(), &[text.as_bytes()]);
+    slot.set_inline(batch, text.as_bytes())?;
     Ok(Reply::Integer(sum))
 }
 

@@ -31,6 +31,14 @@ pub enum Error {
         /// Length of the stored bytes.
         len: usize,
     },
+    /// A part of a large value does not exist, for example because a repair has removed a damaged record.
+    #[error(
+        "a part of the value of key {key:?} is missing: set or delete the key, or restore a backup"
+    )]
+    MissingChunk {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+    },
     /// A key in the expiry column is too short to contain a time.
     #[error(
         "an entry of the expiry column has only {len} bytes, too few for an expiry time; run `kvs-admin verify`"

@@ -4,11 +4,12 @@ use bytes::Bytes;
 use storage::Batch;
 use wire::Reply;
 
+use crate::Context;
 use crate::error::Outcome;
+use crate::keyspace::Slot;
 use crate::options::TimeUnit::{self, Milliseconds, Seconds};
 use crate::options::{ExpireOptions, invalid_expire_time};
 use crate::strings::integer;
-use crate::{Context, keyspace};
 
 use Base::{Epoch, Now};
 
@@ -41,14 +42,12 @@ pub(crate) fn pexpireat(args: &[Bytes], context: &Context<'_>, batch: &mut Batch
 
 /// `PERSIST key`: removes the expiry. Returns 1 if the key had an expiry, otherwise 0.
 pub(crate) fn persist(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let key = &args[1];
-    match context.get(key)? {
-        Some(old) if old.expires_at_ms.is_some() => {
-            keyspace::change_expiry(batch, key, &old, None);
-            Ok(Reply::Integer(1))
-        }
-        _ => Ok(Reply::Integer(0)),
+    let slot = Slot::read(context, &args[1])?;
+    if slot.expires_at_ms().is_none() {
+        return Ok(Reply::Integer(0));
     }
+    slot.set_expiry(batch, None)?;
+    Ok(Reply::Integer(1))
 }
 
 /// `TTL key`: returns the remaining lifetime in seconds.
@@ -89,15 +88,18 @@ fn change(
     let Some(at) = unit.in_ms(number).and_then(|ms| ms.checked_add(base_ms)) else {
         return invalid_expire_time(command);
     };
-    let Some(old) = context.get(key)? else {
+    let slot = Slot::read(context, key)?;
+    let Some(old) = slot.head() else {
         return Ok(Reply::Integer(0));
     };
     if !options.allow(old.expires_at_ms, at) {
         return Ok(Reply::Integer(0));
     }
     match u64::try_from(at) {
-        Ok(at) if at > context.now_ms => keyspace::change_expiry(batch, key, &old, Some(at)),
-        _ => keyspace::remove_known(batch, key, &old),
+        Ok(at) if at > context.now_ms => slot.set_expiry(batch, Some(at))?,
+        _ => {
+            slot.remove(batch)?;
+        }
     }
     Ok(Reply::Integer(1))
 }

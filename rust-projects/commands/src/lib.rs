@@ -8,12 +8,13 @@
 //! # What it guarantees
 //!
 //! The same command on the same data at the same time gives the same reply and the same batch on every machine: there is no clock, no randomness, no
-//! floating point and no unordered map. Commands never see expired keys, even if these are still stored. If a command fails, the batch is unchanged.
+//! floating point and no unordered map. Only the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server.
+//! Commands never see expired keys, even if these are still stored. If a command fails, the batch is unchanged.
 //!
 //! # Limits
 //!
 //! This crate does not write to the engine: the caller applies the batch, and must make its changes visible to the next command (through the engine,
-//! or through an [`Overlay`] on it). There is one database, and strings are the only type.
+//! or through an [`Overlay`] on it). Strings are the only type.
 //!
 //! # How it works
 //!
@@ -28,12 +29,15 @@
 mod command;
 mod context;
 mod counters;
+mod cursors;
 mod error;
 mod expiry;
 mod generic;
 mod glob;
+mod inspect;
 mod items;
 pub mod keyspace;
+mod local;
 mod number;
 mod options;
 mod overlay;
@@ -49,8 +53,9 @@ mod watch;
 pub use command::{Command, CommandKind};
 pub use context::Context;
 pub use error::{Error, Result};
+pub use keyspace::Database;
+pub use local::LocalState;
 pub use overlay::Overlay;
-pub use scan::ScanCursors;
 pub use scripts::Scripts;
 pub use session::{Admitted, Decision, ServerInfo, Session, SessionContext};
 pub use version::Version;

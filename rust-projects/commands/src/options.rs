@@ -133,8 +133,7 @@ impl<'a> SetOptions<'a> {
         Ok(options)
     }
 
-    /// Returns true if SET must read the old value. A plain SET does not. A SET with an expiry does, to remove the old expiry entry: otherwise
-    /// entries would pile up when an expiry is refreshed often.
+    /// Returns true if SET must read the old value, which it does with any option.
     pub(crate) fn needs_old(&self) -> bool {
         self.condition.is_some() || self.returns_old || self.keeps_expiry || self.expiry.is_some()
     }

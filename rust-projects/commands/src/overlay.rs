@@ -20,11 +20,13 @@
 //!   seen     a -> 1  b -> 2                          f -> 1
 //! ```
 
+use std::cell::RefCell;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::ops::Bound;
 
 use bytes::Bytes;
-use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result};
+use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
 
 /// A reader that shows the data of another reader together with changes that are not applied yet.
 pub struct Overlay<'a> {
@@ -32,6 +34,8 @@ pub struct Overlay<'a> {
     /// Last change of each key; `None` for a deletion.
     pending: BTreeMap<Bytes, Option<Bytes>>,
     deleted_ranges: Vec<KeyRange>,
+    /// The results of [`Reader::usage`] so far. They are updated with each change, so that a repeated DBSIZE stays fast.
+    usage: RefCell<BTreeMap<u8, Usage>>,
 }
 
 impl<'a> Overlay<'a> {
@@ -41,6 +45,7 @@ impl<'a> Overlay<'a> {
             below,
             pending: BTreeMap::new(),
             deleted_ranges: Vec::new(),
+            usage: RefCell::default(),
         }
     }
 
@@ -48,14 +53,13 @@ impl<'a> Overlay<'a> {
     pub fn apply(&mut self, ops: &[Op]) {
         for op in ops {
             match op {
-                Op::Put { key, value } => {
-                    self.pending.insert(key.clone(), Some(value.clone()));
-                }
-                Op::Delete { key } => {
-                    self.pending.insert(key.clone(), None);
-                }
+                Op::Put { key, value } => self.set(key, Some(value.clone())),
+                Op::Delete { key } => self.set(key, None),
                 Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
+                    self.usage
+                        .get_mut()
+                        .retain(|&column, _| !may_overlap(range, column));
                     let bounds = (range.start.clone(), range.end.clone());
                     self.pending.extract_if(bounds, |_, _| true).for_each(drop);
                     if !self.deleted_ranges.contains(range) {
@@ -64,6 +68,53 @@ impl<'a> Overlay<'a> {
                 }
             }
         }
+    }
+
+    fn set(&mut self, key: &Bytes, value: Option<Bytes>) {
+        // If the old value cannot be read, the column is counted again at the next call of `usage`, which then returns the error.
+        if let Some(&column) = key.first()
+            && let Some(mut usage) = self.usage.get_mut().remove(&column)
+            && let Ok(old) = self.get(key)
+        {
+            usage.change(
+                key,
+                old.as_ref().map(Bytes::len),
+                value.as_ref().map(Bytes::len),
+            );
+            self.usage.get_mut().insert(column, usage);
+        }
+        self.pending.insert(key.clone(), value);
+    }
+
+    fn count(&self, column: u8) -> Result<Usage> {
+        let range = KeyRange::prefix(&[column]);
+        if self
+            .deleted_ranges
+            .iter()
+            .any(|deleted| may_overlap(deleted, column))
+        {
+            return Usage::of(self.scan(&range, Direction::Forward));
+        }
+        let mut usage = self.below.usage(column)?;
+        for (key, value) in self.pending_in(&range, Direction::Forward) {
+            let old = self.below.get(key)?;
+            usage.change(
+                key,
+                old.as_ref().map(Bytes::len),
+                value.as_ref().map(Bytes::len),
+            );
+        }
+        Ok(usage)
+    }
+
+    /// Returns true if one deleted range contains all of `range`, so that a scan can skip the reader below.
+    fn hides(&self, range: &KeyRange) -> bool {
+        let (Bound::Included(start), Bound::Excluded(end)) = range.as_slices() else {
+            return false;
+        };
+        self.deleted_ranges.iter().any(|deleted| {
+            deleted.contains(start) && (deleted.contains(end) || deleted.end == range.end)
+        })
     }
 
     /// Returns the value of `key` after the pending changes, or `Some(None)` if they delete the key. Returns `None` if they do not concern the key.
@@ -122,7 +173,10 @@ impl Reader for Overlay<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        let below = self.below.scan(range, direction);
+        let below = match self.hides(range) {
+            false => self.below.scan(range, direction),
+            true => Box::new(std::iter::empty()),
+        };
         let pending = self
             .pending_in(range, direction)
             .map(|(key, value)| (key, value.clone().map(|value| (key.clone(), value))));
@@ -131,7 +185,10 @@ impl Reader for Overlay<'_> {
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let below = self.below.scan_keys(range, direction);
+        let below = match self.hides(range) {
+            false => self.below.scan_keys(range, direction),
+            true => Box::new(std::iter::empty()),
+        };
         let pending = self
             .pending_in(range, direction)
             .map(|(key, value)| (key, value.is_some().then(|| key.clone())));
@@ -144,6 +201,13 @@ impl Reader for Overlay<'_> {
             .filter_map(|(key, value)| Some(key.len() + value.as_ref()?.len()))
             .sum();
         Ok(self.below.approximate_size(range)? + pending as u64)
+    }
+
+    fn usage(&self, column: u8) -> Result<Usage> {
+        let known = self.usage.borrow().get(&column).copied();
+        let usage = known.map_or_else(|| self.count(column), Ok)?;
+        self.usage.borrow_mut().insert(column, usage);
+        Ok(usage)
     }
 }
 
@@ -187,4 +251,10 @@ fn merge<'a, T: Send + 'a>(
 
 fn is_in_any(ranges: &[KeyRange], key: &[u8]) -> bool {
     ranges.iter().any(|range| range.contains(key))
+}
+
+/// Returns false if no key in `range` begins with the byte `column`.
+fn may_overlap(range: &KeyRange, column: u8) -> bool {
+    let starts_inside = matches!(&range.start, Bound::Included(start) | Bound::Excluded(start) if start.first() == Some(&column));
+    starts_inside || range.contains(&[column])
 }

@@ -3,15 +3,20 @@
 //! ```text
 //! {"key":"greeting","value":"hello","expires_at_ms":1893456000000}
 //! {"key_base64":"/w==","value":"a key that is not UTF-8"}
+//! {"db":1,"key":"page","value":"a key in database 1"}
 //! ```
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::{Deserialize, Serialize};
 
+use crate::Database;
+
 /// A key and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pair {
+    /// The database of the key. The field `db` is left out for database 0.
+    pub database: Database,
     /// The key.
     pub key: Vec<u8>,
     /// The value.
@@ -29,6 +34,9 @@ pub enum PairError {
     /// The key or the value is missing, or is given both as text and in base64.
     #[error("expected exactly one of the fields `{0}` and `{0}_base64`")]
     EitherOr(&'static str),
+    /// The number of the database is too large.
+    #[error("the field `db` is {0}, but it must be between 0 and 15")]
+    Database(u8),
     /// A field is not valid base64.
     #[error("the value of field `{0}_base64` is not valid base64")]
     Base64(&'static str),
@@ -44,6 +52,8 @@ fn within_line(error: &serde_json::Error) -> String {
 #[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Line {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    db: Option<u8>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     key: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -63,7 +73,9 @@ impl Pair {
     /// [`PairError`] if the line is not a valid pair.
     pub fn from_json(line: &[u8]) -> Result<Self, PairError> {
         let line: Line = serde_json::from_slice(line)?;
+        let number = line.db.unwrap_or(0);
         Ok(Self {
+            database: Database::new(number).ok_or(PairError::Database(number))?,
             key: either("key", line.key, line.key_base64)?,
             value: either("value", line.value, line.value_base64)?,
             expires_at_ms: line.expires_at_ms,
@@ -87,6 +99,7 @@ impl Pair {
         let (key, key_base64) = form(&self.key);
         let (value, value_base64) = form(&self.value);
         let line = Line {
+            db: Some(self.database.number()).filter(|&number| number != 0),
             key,
             key_base64,
             value,
@@ -140,6 +153,7 @@ mod tests {
             ("ключ".as_bytes(), b"\xc3\x28", None),
         ] {
             let pair = Pair {
+                database: Database::new(key.len() as u8).unwrap(),
                 key: key.to_vec(),
                 value: value.to_vec(),
                 expires_at_ms,
@@ -168,6 +182,7 @@ mod tests {
             "",
             "key",
             "[]",
+            r#"{"db":16,"key":"a","value":"b"}"#,
             r#"{"key":"a"}"#,
             r#"{"key":"a","value":1}"#,
             r#"{"key":"a","key_base64":"YQ==","value":"b"}"#,

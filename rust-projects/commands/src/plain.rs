@@ -12,12 +12,14 @@
 //! # Limits
 //!
 //! It does not delete expired keys from disk; `kvs-server` does. [`remove`] takes two steps: two concurrent calls may both find the key.
+//! It uses only database 0. If [`set`] replaces a large value of `kvs-server`, the old chunks stay until FLUSHDB.
 
 use bytes::Bytes;
 use storage::{Batch, Engine, Reader};
 use wire::Reply;
 
-use crate::{Command, keyspace};
+use crate::keyspace::{self, Head};
+use crate::{Command, Database};
 
 /// An error of a store of strings.
 #[derive(Debug, Clone, thiserror::Error)]
@@ -57,7 +59,7 @@ pub fn set(engine: &dyn Engine, key: &str, value: &str) -> Result<(), Error> {
 /// # Errors
 /// [`Error::Store`] if the value can't be read; [`Error::NotText`] if it is not UTF-8.
 pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>, Error> {
-    let Some(value) = keyspace::get(reader, key.as_bytes(), now_ms)? else {
+    let Some(value) = keyspace::get(reader, Database::default(), key.as_bytes(), now_ms)? else {
         return Ok(None);
     };
     match String::from_utf8(value.payload.into()) {
@@ -73,11 +75,11 @@ pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>
 /// # Errors
 /// [`Error::KeyNotFound`] if the key does not exist at `now_ms`; [`Error::Store`] if the engine could not read or write.
 pub fn remove(engine: &dyn Engine, key: &str, now_ms: u64) -> Result<(), Error> {
-    if keyspace::get(engine, key.as_bytes(), now_ms)?.is_none() {
-        return Err(Error::KeyNotFound);
-    }
+    let (database, key) = (Database::default(), key.as_bytes());
+    let head = Head::read(engine, database, key)?.filter(|head| !head.is_expired(now_ms));
     let mut batch = Batch::new();
-    keyspace::remove(&mut batch, key.as_bytes());
+    head.ok_or(Error::KeyNotFound)?
+        .remove(engine, database, key, &mut batch)?;
     Ok(engine.write(&batch)?)
 }
 
@@ -125,7 +127,7 @@ fn text(bytes: &Bytes) -> Result<String, Reply> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Context, ScanCursors};
+    use crate::{Context, LocalState};
     use storage::MemoryEngine;
 
     fn args(words: &[&'static str]) -> Vec<Bytes> {
@@ -182,7 +184,7 @@ mod tests {
     #[test]
     fn set_and_get_functions_use_the_same_data_as_redis_commands() {
         let engine = MemoryEngine::new();
-        let cursors = ScanCursors::new(1);
+        let local = LocalState::default();
         let execute = |words: &[&'static str]| {
             let args = args(words);
             let context = Context {
@@ -192,7 +194,8 @@ mod tests {
                 limits: engine.limits(),
                 scripts: None,
                 max_reply_bytes: usize::MAX,
-                cursors: &cursors,
+                database: Database::default(),
+                local: &local,
             };
             let mut batch = Batch::new();
             let reply = crate::execute(&Command::parse(&args).unwrap(), &context, &mut batch);

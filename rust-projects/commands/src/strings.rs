@@ -1,5 +1,7 @@
 //! Commands that read and write strings.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use storage::Batch;
 use wire::Reply;
@@ -7,14 +9,14 @@ use wire::Reply;
 use crate::command::wrong_arity;
 use crate::error::{NOT_AN_INTEGER, Outcome, Stop, refuse};
 use crate::items::Items;
-use crate::keyspace::{self, Value};
+use crate::keyspace::{CHUNK_BYTES, Head, Slot};
 use crate::number::parse_i64;
 use crate::options::{Condition, Expiry, GetexOptions, SetOptions, TimeUnit};
-use crate::{Context, Result};
+use crate::{Context, Overlay, Result, Version};
 
 /// `GET key`: returns the value.
 pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    Ok(payload_or_null(context.get(&args[1])?))
+    value_reply(context, &args[1], context.get(&args[1])?)
 }
 
 /// `SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`: sets the value and the expiry.
@@ -56,40 +58,39 @@ pub(crate) fn getset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let key = &args[1];
     let options = GetexOptions::parse(&args[2..])?;
-    let Some(old) = context.get(key)? else {
+    let slot = Slot::read(context, key)?;
+    let Some(old) = slot.head() else {
         return Ok(Reply::Null);
     };
     match options {
         GetexOptions::Leave => {}
         // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the key.
         GetexOptions::Persist if old.expires_at_ms.is_none() => {}
-        GetexOptions::Persist => keyspace::change_expiry(batch, key, &old, None),
+        GetexOptions::Persist => slot.set_expiry(batch, None)?,
         GetexOptions::Expire(expiry) => {
             let at = expiry.deadline_ms(context.now_ms, "getex")?;
             if expiry.is_absolute() && at <= context.now_ms {
-                keyspace::remove_known(batch, key, &old);
+                slot.remove(batch)?;
             } else {
-                keyspace::change_expiry(batch, key, &old, Some(at));
+                slot.set_expiry(batch, Some(at))?;
             }
         }
     }
-    Ok(Reply::Bulk(old.payload))
+    value_reply(context, key, Some(old.clone()))
 }
 
 /// `GETDEL key`: returns the value and removes the key.
 pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
-    let value = context.get(&args[1])?;
-    if let Some(value) = &value {
-        keyspace::remove_known(batch, &args[1], value);
-    }
-    Ok(payload_or_null(value))
+    let slot = Slot::read(context, &args[1])?;
+    slot.remove(batch)?;
+    value_reply(context, &args[1], slot.head().cloned())
 }
 
 /// `MGET key ...`: returns the values of several keys.
 pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut items = Items::new(context, "the reply", "ask for fewer keys at a time");
     for key in &args[1..] {
-        items.push(payload_or_null(context.get(key)?))?;
+        items.push(value_reply(context, key, context.get(key)?)?)?;
     }
     Ok(items.into_reply())
 }
@@ -97,7 +98,7 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
 /// `MSET key value ...`: sets the values of several keys.
 pub(crate) fn mset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let pairs = pairs(&args[1..], context, "mset")?;
-    set_all(pairs, batch);
+    set_all(pairs, context, batch, false)?;
     Ok(Reply::OK)
 }
 
@@ -109,44 +110,47 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             return Ok(Reply::Integer(0));
         }
     }
-    set_all(pairs, batch);
+    // The reads of this command count towards the limits of a replica, so they must not depend on the filter of one server.
+    set_all(pairs, context, batch, context.version > Version::V0_1)?;
     Ok(Reply::Integer(1))
 }
 
 /// `STRLEN key`: returns the length of the value in bytes.
 pub(crate) fn strlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let value = context.get(&args[1])?;
-    Ok(length(value.map_or(0, |value| value.payload.len())))
+    Ok(length(value.map_or(0, |value| value.len())))
 }
 
 /// `APPEND key value`: appends to the value and returns the new length.
 pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let (key, suffix) = (&args[1], &args[2]);
     context.check_key(key)?;
-    let old = context.get(key)?.unwrap_or_default();
-    let len = old.payload.len() + suffix.len();
-    context.check_len(len as u64)?;
-    keyspace::replace(batch, key, &old, &[&old.payload, suffix]);
-    Ok(length(len))
+    let slot = Slot::read(context, key)?;
+    context.check_len((slot.len() + suffix.len()) as u64)?;
+    Ok(length(slot.write_at(batch, slot.len(), suffix)?))
 }
 
 /// `GETRANGE key start end`: returns a part of the value. Both ends are inclusive, and negative ones count from the end.
 pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (start, end) = (integer(&args[2])?, integer(&args[3])?);
-    let payload = context.get(&args[1])?.unwrap_or_default().payload;
-    let len = i64::try_from(payload.len()).unwrap_or(i64::MAX);
+    if let Some(head) = context.get(&args[1])?
+        && let Some(range) = range_within(head.len(), start, end)
+    {
+        return Ok(Reply::Bulk(head.part(context.reader, &args[1], range)?));
+    }
+    Ok(Reply::Bulk(Bytes::new()))
+}
+
+/// Returns the positions from `start` to `end` that are below `len`, or `None` if there are none. Both ends are inclusive, and negative ones count
+/// from `len`.
+fn range_within(len: usize, start: i64, end: i64) -> Option<Range<usize>> {
+    let len = i64::try_from(len).unwrap_or(i64::MAX);
     if start < 0 && end < 0 && start > end {
-        return Ok(Reply::Bulk(Bytes::new()));
+        return None;
     }
     let from_end = |at: i64| if at < 0 { (len + at).max(0) } else { at };
     let (start, end) = (from_end(start), from_end(end).min(len - 1));
-    if start > end {
-        return Ok(Reply::Bulk(Bytes::new()));
-    }
-    // `start` and `end` lie within the payload, so the conversions are lossless.
-    let part = &payload[start as usize..=end as usize];
-    // Copy the part: a slice would keep the whole value in memory, which the limits on replies do not count.
-    Ok(Reply::bulk(part.to_vec()))
+    (start <= end).then(|| start as usize..end as usize + 1)
 }
 
 /// `SETRANGE key offset value`: overwrites a part of the value and returns the new length. Fills a gap with zero bytes.
@@ -156,19 +160,54 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
         return refuse("ERR offset is out of range");
     };
     context.check_key(key)?;
-    let old = context.get(key)?.unwrap_or_default();
+    let slot = Slot::read(context, key)?;
     if patch.is_empty() {
-        return Ok(length(old.payload.len()));
+        return Ok(length(slot.len()));
     }
     context.check_len(offset.saturating_add(patch.len() as u64))?;
     // The offset is below the limit on the length of values, which is a usize.
-    let offset = offset as usize;
-    let end = offset + patch.len();
-    let head = &old.payload[..old.payload.len().min(offset)];
-    let gap = vec![0; offset - head.len()];
-    let tail = old.payload.get(end..).unwrap_or_default();
-    keyspace::replace(batch, key, &old, &[head, &gap, patch, tail]);
-    Ok(length(end + tail.len()))
+    Ok(length(slot.write_at(batch, offset as usize, patch)?))
+}
+
+/// `GETBIT key offset`: returns one bit of the value. Bits after the end of the value are 0.
+pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let (index, mask) = bit_position(&args[2])?;
+    let byte = byte_at(context, &args[1], context.get(&args[1])?.as_ref(), index)?;
+    Ok(Reply::Integer(i64::from(byte & mask != 0)))
+}
+
+/// `SETBIT key offset 0|1`: changes one bit of the value, and returns the old bit.
+pub(crate) fn setbit(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let key = &args[1];
+    let (index, mask) = bit_position(&args[2])?;
+    let bit = match &args[3][..] {
+        b"0" => 0,
+        b"1" => mask,
+        _ => return refuse("ERR bit is not an integer or out of range"),
+    };
+    context.check_key(key)?;
+    context.check_len(index as u64 + 1)?;
+    let slot = Slot::read(context, key)?;
+    let old = byte_at(context, key, slot.head(), index)?;
+    if old & mask != bit || index >= slot.len() {
+        slot.write_at(batch, index, &[old & !mask | bit])?;
+    }
+    Ok(Reply::Integer(i64::from(old & mask != 0)))
+}
+
+/// Parses the offset of a bit. Returns the index of its byte, and its mask. Bit 0 is the highest bit of the first byte.
+fn bit_position(offset: &[u8]) -> Outcome<(usize, u8)> {
+    match parse_i64(offset).map(u32::try_from) {
+        Some(Ok(offset)) => Ok((offset as usize / 8, 0x80 >> (offset % 8))),
+        _ => refuse("ERR bit offset is not an integer or out of range"),
+    }
+}
+
+fn byte_at(context: &Context<'_>, key: &[u8], head: Option<&Head>, index: usize) -> Result<u8> {
+    match head.filter(|head| index < head.len()) {
+        Some(head) => Ok(head.part(context.reader, key, index..index + 1)?[0]),
+        None => Ok(0),
+    }
 }
 
 /// Implements SET and related commands. Reads the old value only if an option needs it.
@@ -185,30 +224,22 @@ fn store(
         None => None,
     };
     context.check(key, payload)?;
-    let old = if options.needs_old() {
-        context.get(key)?
-    } else {
-        None
+    let slot = match options.needs_old() {
+        true => Slot::read(context, key)?,
+        false => Slot::blind(context, key)?,
     };
+    let old = slot.head();
     let holds = match options.condition {
         None => true,
         Some(Condition::Absent) => old.is_none(),
         Some(Condition::Present) => old.is_some(),
     };
     if holds {
-        if let Some(old) = &old {
-            keyspace::forget_expiry(batch, key, old);
-        }
-        let kept = old.as_ref().and_then(|old| old.expires_at_ms);
-        let expires_at_ms = deadline_ms.or(kept.filter(|_| options.keeps_expiry));
-        if expires_at_ms.is_some_and(|at| keyspace::is_due(at, context.now_ms)) {
-            keyspace::remove(batch, key);
-        } else {
-            keyspace::set(batch, key, payload, expires_at_ms);
-        }
+        let kept = slot.expires_at_ms().filter(|_| options.keeps_expiry);
+        slot.set(batch, payload, deadline_ms.or(kept))?;
     }
     Ok(if options.returns_old {
-        payload_or_null(old)
+        value_reply(context, key, old.cloned())?
     } else if holds {
         Reply::OK
     } else {
@@ -249,14 +280,38 @@ fn pairs<'a>(args: &'a [Bytes], context: &Context<'_>, command: &str) -> Outcome
     Ok(pairs)
 }
 
-fn set_all(pairs: &[[Bytes; 2]], batch: &mut Batch) {
+fn set_all(
+    pairs: &[[Bytes; 2]],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    always_reads: bool,
+) -> Result<()> {
+    let mut overlay = Overlay::new(context.reader);
     for [key, payload] in pairs {
-        keyspace::set(batch, key, payload, None);
+        let before = batch.len();
+        let context = Context {
+            reader: &overlay,
+            ..*context
+        };
+        let slot = match always_reads {
+            true => Slot::read(&context, key)?,
+            false => Slot::blind(&context, key)?,
+        };
+        slot.set(batch, payload, None)?;
+        // Later pairs must see the new chunks, and a repeated key must not read the old value again.
+        if payload.len() > CHUNK_BYTES || slot.was_found() {
+            overlay.apply(&batch.ops()[before..]);
+        }
     }
+    Ok(())
 }
 
-fn payload_or_null(value: Option<Value>) -> Reply {
-    value.map_or(Reply::Null, |value| Reply::Bulk(value.payload))
+/// Returns the value of `key` as a reply, or null if `head` is `None`.
+fn value_reply(context: &Context<'_>, key: &[u8], head: Option<Head>) -> Outcome {
+    match head {
+        Some(head) => Ok(Reply::Bulk(head.into_payload(context.reader, key)?)),
+        None => Ok(Reply::Null),
+    }
 }
 
 fn length(len: usize) -> Reply {
@@ -268,12 +323,13 @@ pub(crate) fn integer(text: &[u8]) -> Outcome<i64> {
 }
 
 impl Context<'_> {
-    /// Returns the current value of `key`.
-    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Value>> {
-        keyspace::get(self.reader, key, self.now_ms)
+    /// Returns the head of `key` if the key exists and has not expired.
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Head>> {
+        let head = Head::read(self.reader, self.database, key)?;
+        Ok(head.filter(|head| !head.is_expired(self.now_ms)))
     }
 
-    /// Returns true if `key` exists and has not expired. Must read the value, because the expiry is stored in it.
+    /// Returns true if `key` exists and has not expired.
     pub(crate) fn has(&self, key: &[u8]) -> Result<bool> {
         Ok(self.get(key)?.is_some())
     }

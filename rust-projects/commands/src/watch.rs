@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
-use storage::{Op, Reader};
+use storage::Op;
 
-use crate::{Result, keyspace};
+use crate::{Context, Result, keyspace};
 
 /// The watched keys of all connections, with the time of each key's last change. Recording changes takes no time while no keys are watched.
 #[derive(Debug, Default)]
@@ -113,12 +113,11 @@ impl Watches {
     pub(crate) fn add(
         &mut self,
         table: &mut WatchTable,
-        reader: &dyn Reader,
+        context: &Context<'_>,
         key: &[u8],
-        now_ms: u64,
     ) -> Result<()> {
-        if let Entry::Vacant(entry) = self.keys.entry(keyspace::data_key(key)) {
-            let value = keyspace::get(reader, key, now_ms)?;
+        if let Entry::Vacant(entry) = self.keys.entry(context.database.value_key(key)) {
+            let value = context.get(key)?;
             let watch = Watch {
                 changed_at: table.watch(entry.key()),
                 expires_at_ms: value.and_then(|value| value.expires_at_ms),

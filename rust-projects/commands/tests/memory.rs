@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use commands::{Context, ScanCursors, Session, SessionContext, WatchTable, keyspace};
+use commands::{Context, LocalState, Session, SessionContext, WatchTable, keyspace};
 use storage::{Batch, Direction, Entries, KeyRange, Keys, Limits, Reader, Result};
 use support::script::TestHost;
 use support::words;
@@ -69,7 +69,8 @@ impl Reader for CountingReader {
 
     fn scan_keys(&self, range: &KeyRange, _: Direction) -> Keys<'_> {
         let range = range.clone();
-        let keys = (0..KEYS).map(|n| keyspace::data_key(format!("key:{n:04}").as_bytes()));
+        let keys = (0..KEYS)
+            .map(|n| commands::Database::default().value_key(format!("key:{n:04}").as_bytes()));
         Box::new(keys.filter(move |key| range.contains(key)).map(Ok))
     }
 
@@ -104,7 +105,8 @@ impl Client {
                 limits: Limits::default(),
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
-                cursors: &ScanCursors::default(),
+                database: commands::Database::default(),
+                local: &LocalState::default(),
             },
             batch: &mut self.batch,
             watches: &mut WatchTable::new(),

@@ -6,22 +6,24 @@ mod support;
 
 use std::collections::BTreeMap;
 
-use bytes::Bytes;
-use commands::{Command, Context, Overlay, ScanCursors, execute, keyspace};
+use commands::{Database, Overlay, keyspace};
 use proptest::collection::vec;
 use proptest::prelude::*;
-use storage::{Batch, Direction, Engine, KeyRange, Limits, MemoryEngine, Reader, Snapshots};
+use storage::{Batch, Engine, Reader, Snapshots};
+use support::store::Store;
 use support::stored;
 use wire::Reply;
-
-const START_MS: u64 = 1_000_000;
 
 /// A value in the model, and the last millisecond in which it exists; `None` if it does not expire.
 type Entry = (Vec<u8>, Option<u64>);
 
 #[derive(Default)]
 struct Model {
+    /// The keys of the selected database.
     entries: BTreeMap<String, Entry>,
+    selected: usize,
+    /// The keys of the other databases.
+    others: [BTreeMap<String, Entry>; 16],
 }
 
 /// The words of a request.
@@ -50,12 +52,14 @@ impl Model {
     }
 
     fn run(&mut self, words: &[String], now: u64) -> Reply {
-        self.entries
-            .retain(|_, (_, at)| at.is_none_or(|at| now <= at));
+        for entries in self.others.iter_mut().chain([&mut self.entries]) {
+            entries.retain(|_, (_, at)| at.is_none_or(|at| now <= at));
+        }
         let words: Vec<&str> = words.iter().map(String::as_str).collect();
         self.read(&words, now)
             .or_else(|| self.replace(&words, now))
             .or_else(|| self.change(&words))
+            .or_else(|| self.transfer(&words))
             .or_else(|| self.expire(&words, now))
             .unwrap_or_else(|| panic!("{words:?}"))
     }
@@ -79,7 +83,8 @@ impl Model {
                     let at: i64 = text.parse().unwrap();
                     if at < 0 { at + bytes.len() as i64 } else { at }
                 };
-                let inside = |index: usize| (at(start)..=at(end)).contains(&(index as i64));
+                let range = at(start)..=at(end);
+                let inside = |index: usize| range.contains(&(index as i64));
                 let part = bytes.iter().enumerate().filter(|(index, _)| inside(*index));
                 Reply::bulk(part.map(|(_, byte)| *byte).collect::<Vec<u8>>())
             }
@@ -160,6 +165,18 @@ impl Model {
                 }
                 count(bytes.len())
             }
+            ["GETBIT" | "SETBIT", key, offset, ref bit @ ..] => {
+                let mut bytes = self.bytes(key).unwrap_or_default();
+                let offset: usize = offset.parse().unwrap();
+                let (index, shift) = (offset / 8, 7 - offset % 8);
+                bytes.resize(bytes.len().max(index + 1), 0);
+                let old = bytes[index] >> shift & 1;
+                if let [bit] = bit {
+                    bytes[index] ^= (old ^ bit.parse::<u8>().unwrap()) << shift;
+                    self.edit(key, bytes);
+                }
+                count(old.into())
+            }
             ["INCRBY", key, by] => {
                 let text = self.bytes(key).unwrap_or_else(|| b"0".to_vec());
                 let text = String::from_utf8(text).unwrap_or_default();
@@ -175,6 +192,52 @@ impl Model {
                 };
                 self.edit(key, sum.to_string().into_bytes());
                 Reply::Integer(sum)
+            }
+            _ => return None,
+        })
+    }
+
+    /// Executes commands that concern two keys or several databases. Returns `None` for other commands.
+    fn transfer(&mut self, words: &[&str]) -> Option<Reply> {
+        Some(match *words {
+            ["SELECT", index] => {
+                self.others[self.selected] = std::mem::take(&mut self.entries);
+                self.selected = index.parse().unwrap();
+                self.entries = std::mem::take(&mut self.others[self.selected]);
+                Reply::OK
+            }
+            ["FLUSHALL"] => {
+                (self.entries, self.others) = Default::default();
+                Reply::OK
+            }
+            ["RENAME" | "RENAMENX", from, _] if !self.entries.contains_key(from) => {
+                Reply::error("ERR no such key")
+            }
+            ["RENAMENX", _, to] if self.entries.contains_key(to) => count(0),
+            [name @ ("RENAME" | "RENAMENX"), from, to] => {
+                let entry = self.entries.remove(from).unwrap();
+                self.entries.insert(to.to_owned(), entry);
+                if name == "RENAME" {
+                    Reply::OK
+                } else {
+                    count(1)
+                }
+            }
+            ["COPY", from, to, "DB", index, ref replace @ ..] => {
+                let entry = self.entries.get(from).cloned();
+                let target = match index.parse::<usize>().unwrap() {
+                    index if index != self.selected => &mut self.others[index],
+                    _ if from != to => &mut self.entries,
+                    _ => {
+                        return Some(Reply::error(
+                            "ERR source and destination objects are the same",
+                        ));
+                    }
+                };
+                let entry = entry.filter(|_| !replace.is_empty() || !target.contains_key(to));
+                let reply = count(entry.is_some().into());
+                target.extend(entry.map(|entry| (to.to_owned(), entry)));
+                reply
             }
             _ => return None,
         })
@@ -242,12 +305,13 @@ impl Model {
     }
 }
 
-/// A step of a random test: run a command, advance the time, or remove expired keys.
+/// A step of a random test: run a command, advance the time, remove expired keys, or restart the server.
 #[derive(Debug, Clone)]
 enum Step {
     Run(Words),
     Advance(u64),
     Sweep(usize),
+    Restart,
 }
 
 fn word(words: &'static [&'static str]) -> BoxedStrategy<Words> {
@@ -279,6 +343,7 @@ fn request() -> BoxedStrategy<Words> {
     ]
     .boxed();
     let expire_options = prop_oneof![Just(Words::new()), word(&["NX", "XX", "GT", "LT"])].boxed();
+    let replace = prop_oneof![Just(Words::new()), word(&["REPLACE"])].boxed();
     let keys = vec(key(), 1..4).prop_map(|keys| keys.concat()).boxed();
     let pairs = vec(join(vec![key(), value()]), 1..4)
         .prop_map(|pairs| pairs.concat())
@@ -295,107 +360,135 @@ fn request() -> BoxedStrategy<Words> {
         1 => join(vec![word(&["INCRBY"]), key(), word(&["1", "-1", "9223372036854775807"])]),
         3 => join(vec![word(&["PEXPIRE"]), key(), word(&["-1", "0", "1", "3", "30"]), expire_options]),
         2 => prop_oneof![word(&["DBSIZE"]), join(vec![word(&["KEYS"]), word(&["*"])])],
-        1 => prop_oneof![4 => word(&["DBSIZE"]), 1 => word(&["FLUSHDB"])],
+        1 => prop_oneof![4 => word(&["DBSIZE"]), 1 => word(&["FLUSHDB", "FLUSHALL"])],
+        1 => join(vec![word(&["SELECT"]), word(&["0", "15"])]),
+        1 => join(vec![word(&["RENAME", "RENAMENX"]), key(), key()]),
+        1 => join(vec![word(&["COPY"]), key(), key(), word(&["DB"]), word(&["0", "15"]), replace]),
     ]
     .boxed()
 }
 
-fn step() -> impl Strategy<Value = Step> {
-    prop_oneof![
-        8 => request().prop_map(Step::Run),
-        2 => (1_u64..8).prop_map(Step::Advance),
-        1 => (1_usize..4).prop_map(Step::Sweep),
-    ]
-}
-
-fn decide(reader: &dyn Reader, now_ms: u64, words: &[String]) -> (Reply, Batch) {
-    let args: Vec<Bytes> = words.iter().map(|word| Bytes::from(word.clone())).collect();
-    let context = Context {
-        reader,
-        version: commands::Version::LATEST,
-        now_ms,
-        limits: Limits::default(),
-        scripts: None,
-        max_reply_bytes: usize::MAX,
-        cursors: &ScanCursors::default(),
+/// Returns requests with lengths and offsets around the sizes of pages and chunks. [`expand`] replaces the word `#N` by N bytes.
+fn large_request() -> BoxedStrategy<Words> {
+    let key = || word(&["a", "b"]);
+    let value = || {
+        word(&[
+            "#1", "#9000", "#16384", "#20000", "#65536", "#65537", "#140000",
+        ])
     };
-    let mut batch = Batch::new();
-    let reply = execute(&Command::parse(&args).unwrap(), &context, &mut batch).unwrap();
-    (reply, batch)
+    let offset = || {
+        word(&[
+            "0", "8191", "8192", "30000", "65535", "65536", "131072", "200000",
+        ])
+    };
+    prop_oneof![
+        2 => join(vec![word(&["SET", "APPEND"]), key(), value()]),
+        1 => join(vec![word(&["MSET", "MSETNX"]), key(), value(), key(), value()]),
+        3 => join(vec![word(&["SETRANGE"]), key(), offset(), value()]),
+        1 => join(vec![word(&["GETRANGE"]), key(), offset(), offset()]),
+        1 => join(vec![word(&["SETBIT"]), key(), offset(), word(&["0", "1"])]),
+        1 => join(vec![word(&["GETBIT"]), key(), offset()]),
+        2 => join(vec![word(&["GET"]), key()]),
+        14 => request(),
+    ]
+    .boxed()
 }
 
-/// Checks that each value with an expiry has an entry in the expiry column.
-fn check_entries(data: &MemoryEngine) -> std::result::Result<(), TestCaseError> {
-    for pair in data.scan(&keyspace::data_range(b""), Direction::Forward) {
-        let (engine_key, envelope) = pair.unwrap();
-        let value = keyspace::Value::decode(&engine_key[1..], &envelope).unwrap();
-        if let Some(at) = value.expires_at_ms {
-            let entry = keyspace::expiry_key(at, &engine_key[1..]);
-            prop_assert!(
-                data.contains(&entry).unwrap(),
-                "{:?} expires at {}",
-                engine_key,
-                at
-            );
+fn expand(words: &[String]) -> Words {
+    let expand = |word: &String| match word.strip_prefix('#').map(|len| len.parse().unwrap()) {
+        Some(len) => format!("{word:->13}").repeat(len / 13 + 1)[..len].to_owned(),
+        None => word.clone(),
+    };
+    words.iter().map(expand).collect()
+}
+
+fn steps(request: BoxedStrategy<Words>) -> impl Strategy<Value = Vec<Step>> {
+    let step = prop_oneof![
+        24 => request.prop_map(Step::Run),
+        6 => (1_u64..8).prop_map(Step::Advance),
+        3 => (1_usize..4).prop_map(Step::Sweep),
+        1 => Just(Step::Restart),
+    ];
+    vec(step, 1..60)
+}
+
+fn compare_with_model(steps: Vec<Step>) {
+    let (mut store, mut model) = (Store::new(), Model::default());
+    for step in steps {
+        match step {
+            Step::Run(words) => {
+                let expanded = expand(&words);
+                assert!(
+                    store.run(&expanded).0 == model.run(&expanded, store.now_ms),
+                    "{words:?}"
+                );
+            }
+            Step::Advance(millis) => store.now_ms += millis,
+            Step::Sweep(limit) => drop(store.sweep(limit)),
+            Step::Restart => store.restart(),
         }
     }
-    Ok(())
+    // The engine contains all records of the existing keys, and no other records.
+    store.sweep(usize::MAX);
+    let mut expected_bytes = 0;
+    for index in ["0", "15"] {
+        let select = ["SELECT", index].map(str::to_owned);
+        assert_eq!(store.run(&select).0, model.run(&select, store.now_ms));
+        for (key, (value, _)) in &model.entries {
+            assert!(
+                store.run(&["GET", key]).0 == Reply::bulk(value.clone()),
+                "{key}"
+            );
+            let Reply::Integer(bytes) = store.run(&["MEMORY", "USAGE", key]).0 else {
+                panic!("{key} has no size");
+            };
+            expected_bytes += bytes as u64;
+        }
+    }
+    assert_eq!(keyspace::used_bytes(&store.data).unwrap(), expected_bytes);
+    // When all expiry times have passed, a single call removes all keys with an expiry.
+    store.now_ms += 1000;
+    store.sweep(usize::MAX);
+    model.run(&["DBSIZE".to_owned()], store.now_ms);
+    let heads = stored(&store.data)
+        .into_iter()
+        .filter(|(key, _)| Database::of_value_key(key).is_some());
+    assert_eq!(heads.count(), model.entries.len() + model.others[0].len());
+    assert_eq!(keyspace::next_expiry_ms(&store.data).unwrap(), None);
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1500))]
+    #![proptest_config(ProptestConfig::with_cases(800))]
 
     #[test]
-    fn string_commands_agree_with_a_simple_model(steps in vec(step(), 1..60)) {
-        let (data, mut model, mut now) = (MemoryEngine::new(), Model::default(), START_MS);
-        for step in steps {
-            match step {
-                Step::Run(words) => {
-                    let (reply, batch) = decide(&data, now, &words);
-                    data.write(&batch).unwrap();
-                    prop_assert_eq!(reply, model.run(&words, now), "{:?}", words);
-                }
-                Step::Advance(millis) => now += millis,
-                Step::Sweep(limit) => {
-                    let mut batch = Batch::new();
-                    keyspace::expire_due(&data, now, limit, &mut batch).unwrap();
-                    data.write(&batch).unwrap();
-                }
-            }
-            check_entries(&data)?;
-        }
-        // When all expiry times have passed, a single call removes all keys with an expiry, and all expiry entries.
-        model.run(&["DBSIZE".to_owned()], u64::MAX);
-        let mut batch = Batch::new();
-        keyspace::expire_due(&data, now + 1000, usize::MAX, &mut batch).unwrap();
-        data.write(&batch).unwrap();
-        prop_assert_eq!(stored(&data).len(), model.entries.len());
-        prop_assert_eq!(data.scan(&KeyRange::prefix(&[keyspace::EXPIRY_COLUMN]), Direction::Forward).count(), 0);
+    fn string_commands_agree_with_a_simple_model(steps in steps(request())) {
+        compare_with_model(steps);
     }
 
     #[test]
-    fn commands_behave_the_same_on_an_overlay_and_on_an_engine(
-        before in vec(request(), 0..10), requests in vec(request(), 1..20), later in 0_u64..8,
+    fn commands_on_large_values_agree_with_a_simple_model(steps in steps(large_request())) {
+        compare_with_model(steps);
+    }
+
+    #[test]
+    fn commands_read_unwritten_changes_as_if_they_were_written(
+        before in vec(large_request(), 0..10), requests in vec(large_request(), 1..20), later in 0_u64..8,
     ) {
-        let (data, at_once) = (MemoryEngine::new(), MemoryEngine::new());
+        let (mut store, at_once) = (Store::new(), Store::new().data);
         for words in &before {
-            let (_, batch) = decide(&data, START_MS, words);
-            data.write(&batch).unwrap();
-            at_once.write(&batch).unwrap();
+            at_once.write(&store.run(&expand(words)).1).unwrap();
         }
-        let now = START_MS + later;
-        let (below, mut all) = (data.snapshot().unwrap(), Batch::new());
+        store.now_ms += later;
+        let (below, mut all) = (store.data.snapshot().unwrap(), Batch::new());
         let mut overlay = Overlay::new(&*below);
         for words in &requests {
-            let (expected, batch) = decide(&data, now, words);
-            let (reply, over) = decide(&overlay, now, words);
-            prop_assert_eq!(reply, expected, "{:?}", words);
-            prop_assert_eq!(&over, &batch, "{:?}", words);
-            overlay.apply(over.ops());
-            data.write(&batch).unwrap();
-            all.extend(over);
+            let over = store.decide(&overlay, &expand(words));
+            prop_assert!(over == store.run(&expand(words)), "{:?}", words);
+            overlay.apply(over.1.ops());
+            prop_assert_eq!(overlay.usage(b'e').unwrap(), store.data.usage(b'e').unwrap());
+            all.extend(over.1);
         }
         at_once.write(&all).unwrap();
-        prop_assert_eq!(stored(&at_once), stored(&data));
+        prop_assert!(stored(&at_once) == stored(&store.data));
     }
 }

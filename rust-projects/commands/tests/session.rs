@@ -5,7 +5,7 @@
 mod support;
 
 use bytes::Bytes;
-use commands::{Admitted, Context, Result, ScanCursors, Session, SessionContext, WatchTable};
+use commands::{Admitted, Context, LocalState, Result, Session, SessionContext, WatchTable};
 use storage::{Batch, Direction, Engine, Entries, KeyRange, Limits, MemoryEngine, Reader};
 use support::script::TestHost;
 use support::words;
@@ -50,7 +50,8 @@ fn handle(
             limits: Limits::default(),
             scripts: None,
             max_reply_bytes: usize::MAX,
-            cursors: &ScanCursors::default(),
+            database: commands::Database::default(),
+            local: &LocalState::default(),
         },
         batch,
         watches: &mut WatchTable::new(),

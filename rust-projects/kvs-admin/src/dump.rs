@@ -4,9 +4,8 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
-use bytes::Bytes;
-use commands::keyspace::{DATA_COLUMN, EXPIRY_COLUMN, Value};
 use commands::pairs::Pair;
+use commands::{Database, keyspace};
 use storage::{Direction, KeyRange, Reader};
 
 use crate::failure::Failure;
@@ -18,19 +17,17 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH);
     let now_ms = now_ms.map_or(0, |time| time.as_millis() as u64);
     let mut foreign = 0;
+    let mut print = |line: String| writeln!(out, "{line}").map_err(Failure::Output);
     for entry in engine.scan(&KeyRange::all(), Direction::Forward) {
         let (key, value) = entry.map_err(Failure::of(dir))?;
-        let line = match key.first() {
-            _ if raw => Some(pair(&key, &value, None).to_base64_json()),
-            Some(&DATA_COLUMN) => string_line(&key[1..], &value, now_ms)?,
-            Some(&EXPIRY_COLUMN) => None,
-            _ => {
-                foreign += 1;
-                None
-            }
-        };
-        if let Some(line) = line {
-            writeln!(out, "{line}").map_err(Failure::Output)?;
+        if raw {
+            print(pair(Database::default(), &key, &value, None).to_base64_json())?;
+        } else if !keyspace::owns(&key) {
+            foreign += 1;
+        } else if let Some((database, key)) = Database::of_value_key(&key)
+            && let Some(value) = keyspace::get(&engine, database, key, now_ms)?
+        {
+            print(pair(database, key, &value.payload, value.expires_at_ms).to_json())?;
         }
     }
     out.flush().map_err(Failure::Output)?;
@@ -41,17 +38,9 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     }
 }
 
-fn string_line(key: &[u8], stored: &Bytes, now_ms: u64) -> Result<Option<String>, Failure> {
-    let value = Value::decode(key, stored)?;
-    if value.is_expired(now_ms) {
-        return Ok(None);
-    }
-    let pair = pair(key, &value.payload, value.expires_at_ms);
-    Ok(Some(pair.to_json()))
-}
-
-fn pair(key: &[u8], value: &[u8], expires_at_ms: Option<u64>) -> Pair {
+fn pair(database: Database, key: &[u8], value: &[u8], expires_at_ms: Option<u64>) -> Pair {
     Pair {
+        database,
         key: key.to_vec(),
         value: value.to_vec(),
         expires_at_ms,

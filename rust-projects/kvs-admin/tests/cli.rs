@@ -94,7 +94,7 @@ fn data() -> Data {
 
 /// Returns the string that a server would show for a key.
 fn get(engine: &LogEngine, key: &str) -> Option<String> {
-    let value = keyspace::get(engine, key.as_bytes(), 0).unwrap()?;
+    let value = keyspace::get(engine, commands::Database::default(), key.as_bytes(), 0).unwrap()?;
     Some(String::from_utf8(value.payload.into()).unwrap())
 }
 

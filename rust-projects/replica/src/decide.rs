@@ -12,7 +12,7 @@ use std::ops::Bound;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use commands::{Command, Context, Overlay, ScanCursors, Version};
+use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
 
@@ -33,10 +33,12 @@ pub(crate) struct Bounds {
     /// Limit on the total size of the request's changes, and a separate limit of the same size on the replies of its writing commands. The changes
     /// and the replies are kept in memory until the whole request is executed.
     pub(crate) written: usize,
-    /// Limit on the data that the writing commands read, and on the values that one command reads outside of the log, in bytes.
+    /// Limit on the data that the writing commands read, in bytes.
     pub(crate) read_by_writes: usize,
     /// Limit on the data that the reading commands read, in bytes. The server cannot do anything else while they run.
     pub(crate) read_by_reads: usize,
+    /// Limit on the values that one command reads outside of the log, in bytes.
+    pub(crate) read_by_one_read: usize,
 }
 
 impl Default for Bounds {
@@ -44,32 +46,35 @@ impl Default for Bounds {
         Self {
             // 512 MiB for the longest possible value, and 64 MiB for the rest of the request.
             written: (512 + 64) << 20,
-            // This limit is larger than `written`, because DEL reads all values that it deletes.
+            // This limit is larger than `written`, because DEL reads the values that it deletes, unless they have chunks.
             read_by_writes: 3 << 30,
             read_by_reads: 256 << 20,
+            // GET must be able to read the longest possible value.
+            read_by_one_read: (512 + 64) << 20,
         }
     }
 }
 
-/// The cluster version, the current time and the cursors of SCAN, which commands need besides the data.
+/// The cluster version, the current time and the server's local state, which commands need besides the data.
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) version: Version,
     pub(crate) now_ms: u64,
-    pub(crate) cursors: &'a ScanCursors,
+    pub(crate) local: &'a LocalState,
 }
 
 impl<'a> Moment<'a> {
-    fn context(self, reader: &'a dyn Reader) -> Context<'a> {
+    fn context(self, reader: &'a dyn Reader, database: Database) -> Context<'a> {
         Context {
             reader,
             version: self.version,
+            database,
             now_ms: self.now_ms,
             // Use fixed limits, because those of the engines may differ between servers.
             limits: Limits::default(),
             scripts: None,
             max_reply_bytes: MAX_REPLY_BYTES,
-            cursors: self.cursors,
+            local: self.local,
         }
     }
 }
@@ -92,7 +97,7 @@ pub(crate) fn read(
     moment: Moment<'_>,
     bounds: Bounds,
 ) -> Result<Decided, MachineError> {
-    let budget = Budget::new(bounds.read_by_writes);
+    let budget = Budget::new(bounds.read_by_one_read);
     let scanned = AtomicUsize::new(0);
     let metered = Metered {
         reader,
@@ -100,15 +105,17 @@ pub(crate) fn read(
         scanned: Some(&scanned),
     };
     let read_bytes = || budget.read_bytes() + scanned.load(Ordering::Relaxed);
-    let context = moment.context(&metered);
+    let mut context = moment.context(&metered, Database::default());
     let (mut replies, mut bytes) = (Vec::with_capacity(request.len()), 0);
     for arguments in request {
         let reply = match Command::parse(arguments) {
             Ok(command) => {
+                let read_before = budget.read_bytes();
+                context.database = command.database_after(&context);
                 let executed = commands::execute(&command, &context, &mut Batch::new());
                 match budget.is_exceeded() {
                     // Alone, the command may stay within the limit.
-                    true if !replies.is_empty() => break,
+                    true if read_before > 0 => break,
                     true => too_large("read", budget.max_bytes),
                     false => executed?,
                 }
@@ -152,6 +159,7 @@ pub(crate) fn apply(
     let mut overlay = Overlay::new(reader);
     let by_writes = Budget::new(bounds.read_by_writes);
     let by_reads = Budget::new(bounds.read_by_reads);
+    let (mut database, mut refuses_blind) = (Database::default(), false);
     let (mut written, mut replied, mut replies) = (0, 0, Vec::new());
     for arguments in request {
         let command = match Command::parse(arguments) {
@@ -161,18 +169,27 @@ pub(crate) fn apply(
                 continue;
             }
         };
+        database = command.selected(moment.version).unwrap_or(database);
         let budget = match command.is_write() {
             true => &by_writes,
             false if is_answered => &by_reads,
             false => continue,
         };
-        let metered = Metered {
-            reader: &overlay,
-            budget,
-            scanned: None,
-        };
+        // The reads of blind writes have no limit, so a refused one must not read the same old value again and again.
+        if command.is_blind() && (refuses_blind || budget.is_exceeded()) {
+            replies.push(match refuses_blind {
+                true => too_large("write", bounds.written),
+                false => too_large("read", budget.max_bytes),
+            });
+            continue;
+        }
         let mut changes = Batch::new();
-        let decided = commands::execute(&command, &moment.context(&metered), &mut changes);
+        let decided = execute(
+            &command,
+            moment.context(&overlay, database),
+            budget,
+            &mut changes,
+        );
         if budget.is_exceeded() {
             replies.push(too_large("read", budget.max_bytes));
             continue;
@@ -184,6 +201,7 @@ pub(crate) fn apply(
             false => replied,
         };
         if written_with_this.max(replied_with_this) > bounds.written {
+            refuses_blind |= command.is_blind() && moment.version > Version::V0_1;
             replies.push(too_large("write", bounds.written));
             continue;
         }
@@ -198,6 +216,31 @@ pub(crate) fn apply(
         replies,
         read_bytes: by_writes.read_bytes() + by_reads.read_bytes(),
     })
+}
+
+/// Executes a command of a log entry, and counts what it reads in `budget`.
+fn execute(
+    command: &Command<'_>,
+    context: Context<'_>,
+    budget: &Budget,
+    changes: &mut Batch,
+) -> commands::Result<Reply> {
+    // Servers differ in the old values that a blind write reads, but they must refuse the same commands.
+    if command.is_blind() {
+        return commands::execute(command, &context, changes);
+    }
+    let before = budget.read_bytes();
+    let reader = &Metered {
+        reader: context.reader,
+        budget,
+        scanned: None,
+    };
+    let reply = commands::execute(command, &Context { reader, ..context }, changes)?;
+    // Gaps in a large value are not read from the engine, but they need memory and time too.
+    budget
+        .read_bytes
+        .fetch_max(before + reply_bytes(&reply), Ordering::Relaxed);
+    Ok(reply)
 }
 
 fn too_large(verb: &str, max_bytes: usize) -> Reply {
@@ -267,7 +310,7 @@ impl Budget {
 struct Metered<'a> {
     reader: &'a dyn Reader,
     budget: &'a Budget,
-    /// If present, scans of keys count here and have no limit, so that DBSIZE and KEYS work with many keys.
+    /// If present, scans of keys count here and have no limit, so that KEYS works with many keys.
     scanned: Option<&'a AtomicUsize>,
 }
 
@@ -309,5 +352,10 @@ impl Reader for Metered<'_> {
 
     fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {
         self.reader.approximate_size(range)
+    }
+
+    fn usage(&self, column: u8) -> storage::Result<storage::Usage> {
+        self.budget.take(0)?;
+        self.reader.usage(column)
     }
 }

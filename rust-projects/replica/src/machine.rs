@@ -13,9 +13,9 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
-use commands::{Overlay, ScanCursors, Version, keyspace};
+use commands::{LocalState, Overlay, Version, keyspace};
 use raft::{Configuration, Entry, Index, LogId, NodeId, Payload, SnapshotMeta};
-use storage::{Batch, Direction, Durability, KeyRange, Op, Reader, Snapshots};
+use storage::{Batch, Durability, Op, Reader, Snapshots};
 use wire::Reply;
 
 use crate::chain::chain;
@@ -124,8 +124,8 @@ pub struct Machine {
     pub(crate) registry: Arc<Registry>,
     /// The range of keys that this cluster serves, as stored in the engine.
     pub(crate) region: Arc<Region>,
-    /// The cursors of SCAN. They exist only on this server, and are not replicated.
-    cursors: ScanCursors,
+    /// The state of the commands that exists only on this server.
+    pub(crate) local: LocalState,
     bounds: Bounds,
 }
 
@@ -157,12 +157,13 @@ impl Machine {
         };
         let registry = Registry::load(engine.latest())?;
         let region = Region::load(engine.latest())?;
+        let local = LocalState::load(engine.latest())?;
         Ok(Self {
             engine,
             own,
             registry: Arc::new(registry),
             region: Arc::new(region),
-            cursors: ScanCursors::new(1),
+            local,
             bounds: Bounds::default(),
         })
     }
@@ -229,17 +230,7 @@ impl Machine {
     /// # Errors
     /// Errors of the engine.
     pub fn next_expiry_ms(&self) -> Result<Option<u64>, MachineError> {
-        let column = KeyRange::prefix(&[keyspace::EXPIRY_COLUMN]);
-        let first = self
-            .engine
-            .latest()
-            .scan_keys(&column, Direction::Forward)
-            .next();
-        let Some(key) = first.transpose()? else {
-            return Ok(None);
-        };
-        let time = key.get(1..).and_then(|rest| rest.first_chunk());
-        Ok(time.map(|time| u64::from_be_bytes(*time)))
+        Ok(keyspace::next_expiry_ms(self.engine.latest())?)
     }
 
     /// Applies committed entries, of which the first must follow the last applied entry. Stops early once the commands have read and written
@@ -266,6 +257,7 @@ impl Machine {
             let changes = &batch.ops()[before..];
             self.own.hash = chain(self.own.hash, entry.id, changes);
             overlay.apply(changes);
+            self.local.record(changes);
             self.own.applied = entry.id;
             applied += 1;
             bytes += changes.iter().map(op_bytes).sum::<usize>();
@@ -374,7 +366,7 @@ impl Machine {
         Moment {
             version: self.own.version,
             now_ms: self.own.time_ms,
-            cursors: &self.cursors,
+            local: &self.local,
         }
     }
 

@@ -27,7 +27,7 @@ pub struct RequestId {
 }
 
 /// One request of a client. Its commands are applied together, without other commands in between. Each command is a list of arguments, of which the
-/// first is its name.
+/// first is its name. A request starts in database 0, and can contain SELECT.
 pub type Request = Vec<Vec<Bytes>>;
 
 /// The command in a log entry, with its time.

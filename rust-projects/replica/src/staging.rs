@@ -119,6 +119,7 @@ impl Machine {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;
         let region = Region::load(staging.engine().latest())?;
+        self.local = commands::LocalState::load(staging.engine().latest())?;
         self.engine = staging.switch()?;
         self.own = own;
         self.registry = Arc::new(registry);

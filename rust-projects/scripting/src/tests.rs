@@ -1,5 +1,5 @@
 use bytes::BytesMut;
-use commands::{Command, ScanCursors, Version};
+use commands::{Command, Database, LocalState, Version};
 use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
 use wire::{Protocol, RequestParser};
 
@@ -41,7 +41,8 @@ impl Store {
             limits: Limits::default(),
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
-            cursors: &ScanCursors::new(1),
+            database: Database::default(),
+            local: &LocalState::default(),
         };
         let (mut batch, mut text) = (Batch::new(), Vec::new());
         let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);

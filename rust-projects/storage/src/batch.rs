@@ -78,6 +78,11 @@ impl Batch {
         self.ops.len()
     }
 
+    /// Keeps the first `len` changes, and removes the others.
+    pub fn truncate(&mut self, len: usize) {
+        self.ops.truncate(len);
+    }
+
     /// Removes all changes from the batch, and keeps the allocated memory for new ones.
     pub fn clear(&mut self) {
         self.ops.clear();

@@ -73,6 +73,52 @@ pub trait Reader {
             .map(|pair| pair.map(|(key, value)| (key.len() + value.len()) as u64))
             .sum()
     }
+
+    /// Returns the exact number and size of the pairs whose key begins with the byte `column`. The default
+    /// implementation reads these pairs. The engine `kvs` keeps counters for its latest state, so a reader that wraps
+    /// another reader should forward this call.
+    ///
+    /// # Errors
+    /// As [`Reader::get`].
+    fn usage(&self, column: u8) -> Result<Usage> {
+        Usage::of(self.scan(&KeyRange::prefix(&[column]), Direction::Forward))
+    }
+}
+
+/// The number and size of some key-value pairs.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Number of pairs.
+    pub keys: u64,
+    /// Total length of the keys and values, in bytes.
+    pub bytes: u64,
+}
+
+impl Usage {
+    /// Counts the pairs of a scan.
+    ///
+    /// # Errors
+    /// The first error of the scan.
+    pub fn of(entries: Entries<'_>) -> Result<Self> {
+        let mut usage = Self::default();
+        for entry in entries {
+            let (key, value) = entry?;
+            usage.change(&key, None, Some(value.len()));
+        }
+        Ok(usage)
+    }
+
+    /// Counts a change of `key`. `old` and `new` are the lengths of its value, or `None` if it has no value.
+    pub fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
+        if let Some(len) = new {
+            self.keys += 1;
+            self.bytes += (key.len() + len) as u64;
+        }
+        if let Some(len) = old {
+            self.keys -= 1;
+            self.bytes -= (key.len() + len) as u64;
+        }
+    }
 }
 
 /// Limits on the length of keys, values and batches.
@@ -216,6 +262,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         (**self).approximate_size(range)
+    }
+
+    fn usage(&self, column: u8) -> Result<Usage> {
+        (**self).usage(column)
     }
 }
 

@@ -33,7 +33,7 @@ pub mod sled_engine;
 pub use batch::{Batch, Op};
 pub use engine::{
     Checkpoint, Direction, Durability, Engine, Entries, Keys, Limits, Reader, Seq, Snapshots,
-    SyncPolicy,
+    SyncPolicy, Usage,
 };
 pub use error::{Error, Result};
 pub use fjall_engine::FjallEngine;

@@ -6,10 +6,10 @@ use wire::{Protocol, Reply};
 use super::subcommand;
 use super::{Admitted, ServerInfo, Session};
 use crate::command::{COMMANDS, Spec, find, one_line, quoted};
-use crate::error::{NOT_AN_INTEGER, SYNTAX};
+use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
-use crate::{Command, CommandKind};
+use crate::{Command, CommandKind, generic};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
@@ -46,7 +46,13 @@ impl Session {
                 self.reads_stale = name == "READONLY";
                 Reply::OK
             }
-            "SELECT" => select(&args[1]),
+            "SELECT" => match generic::database(&args[1], host.cluster_version()) {
+                Ok(database) => {
+                    self.database = database;
+                    Reply::OK
+                }
+                Err(refusal) => refusal,
+            },
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
             // [`Session::admit`] handles all other commands, and never queues them.
@@ -180,8 +186,8 @@ impl Session {
             Protocol::Resp2 => 2,
             Protocol::Resp3 => 3,
         };
-        let watch = self.watches.len();
-        format!("id={id} name={name} db=0 watch={watch} user=default resp={resp}\n")
+        let (database, watch) = (self.database, self.watches.len());
+        format!("id={id} name={name} db={database} watch={watch} user=default resp={resp}\n")
     }
 
     fn id_number(&self) -> i64 {
@@ -231,15 +237,6 @@ impl<'a> HelloOptions<'a> {
             };
         }
         Ok(options)
-    }
-}
-
-/// `SELECT index`: accepts only 0, because there is a single database.
-fn select(index: &[u8]) -> Reply {
-    match parse_i64(index) {
-        Some(0) => Reply::OK,
-        Some(_) => Reply::error("ERR DB index is out of range"),
-        None => Reply::error(NOT_AN_INTEGER),
     }
 }
 

@@ -31,7 +31,7 @@ use storage::Batch;
 use wire::{Protocol, Reply};
 
 use crate::watch::Watches;
-use crate::{Command, CommandKind, Context, Result, WatchTable};
+use crate::{Command, CommandKind, Context, Database, Result, Version, WatchTable};
 use transaction::Transaction;
 
 /// The server's next action after a command.
@@ -88,6 +88,11 @@ pub trait ServerInfo {
     fn is_replicated(&self) -> bool {
         false
     }
+
+    /// Returns a version that the cluster has certainly reached. At version 0.1, a session refuses to select another database.
+    fn cluster_version(&self) -> Version {
+        Version::LATEST
+    }
 }
 
 /// The data, time and server for one call of [`Session::handle`].
@@ -112,6 +117,7 @@ pub struct Session {
     transaction: Option<Transaction>,
     watches: Watches,
     reads_stale: bool,
+    database: Database,
 }
 
 impl Session {
@@ -125,6 +131,7 @@ impl Session {
             transaction: None,
             watches: Watches::default(),
             reads_stale: false,
+            database: Database::default(),
         }
     }
 
@@ -152,6 +159,16 @@ impl Session {
     pub fn memory_bytes(&self) -> usize {
         let transaction = self.transaction.as_ref();
         transaction.map_or(0, |open| open.queued_bytes) + self.watches.bytes()
+    }
+
+    /// Returns the selected database. Read it after [`Session::admit`], which may change it.
+    pub fn database(&self) -> Database {
+        self.database
+    }
+
+    /// Selects a database. A replicated store calls it after it has executed a transaction that contains SELECT.
+    pub fn select(&mut self, database: Database) {
+        self.database = database;
     }
 
     /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers it if it needs no data. Refuses to queue more than
@@ -191,6 +208,7 @@ impl Session {
     /// Reading failed, or the stored data has an unknown format. Then no change is appended, and EXEC discards its transaction. Send
     /// [`crate::Error::to_reply`] and continue.
     pub fn handle(&mut self, args: &[Bytes], env: &mut SessionContext<'_>) -> Result<Decision> {
+        env.context.database = self.database;
         let reply = match self.admit(args, env.host, env.context.limits.batch_bytes) {
             Admitted::Reply(reply) => reply,
             Admitted::Unwatch(reply) => {
@@ -235,7 +253,12 @@ impl Session {
             )));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
-        if host.is_replicated() && is_queued && command.flow() == CommandKind::Connection {
+        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0.
+        let is_for_log = || {
+            command.flow() != CommandKind::Connection
+                || (name == "SELECT" && host.cluster_version() > Version::V0_1)
+        };
+        if host.is_replicated() && is_queued && !is_for_log() {
             return Err(Reply::error(format!(
                 "ERR {name} is not allowed in a transaction of a replicated store"
             )));

@@ -27,6 +27,14 @@ const COMMAND: &[Subcommand] = &[
     ("LIST", -2),
 ];
 const CONFIG: &[Subcommand] = &[("GET", -3), ("HELP", 2)];
+const MEMORY: &[Subcommand] = &[("HELP", 2), ("USAGE", -3)];
+const OBJECT: &[Subcommand] = &[
+    ("ENCODING", 3),
+    ("FREQ", 3),
+    ("HELP", 2),
+    ("IDLETIME", 3),
+    ("REFCOUNT", 3),
+];
 const SCRIPT: &[Subcommand] = &[
     ("EXISTS", -3),
     ("FLUSH", -2),
@@ -40,13 +48,15 @@ fn subcommands(command: &str) -> &'static [Subcommand] {
         "CLIENT" => CLIENT,
         "COMMAND" => COMMAND,
         "CONFIG" => CONFIG,
+        "MEMORY" => MEMORY,
+        "OBJECT" => OBJECT,
         "SCRIPT" => SCRIPT,
         _ => &[],
     }
 }
 
 /// Refuses an unknown subcommand or a wrong number of arguments.
-pub(super) fn check(command: &Command<'_>) -> Result<(), Reply> {
+pub(crate) fn check(command: &Command<'_>) -> Result<(), Reply> {
     let subcommands = subcommands(command.name());
     let (false, Some(given)) = (subcommands.is_empty(), command.args.get(1)) else {
         return Ok(());

@@ -116,9 +116,8 @@ impl Session {
                 "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
             )));
         }
-        let Context { reader, now_ms, .. } = env.context;
         for key in keys {
-            self.watches.add(env.watches, reader, key, now_ms)?;
+            self.watches.add(env.watches, &env.context, key)?;
         }
         Ok(Reply::OK)
     }
@@ -140,6 +139,8 @@ impl Session {
         if outcome.is_ok() {
             env.watches.touch(batch.ops());
             env.batch.extend(batch);
+        } else {
+            self.database = env.context.database;
         }
         settle(outcome)
     }
@@ -163,6 +164,7 @@ impl Session {
             let before = batch.len();
             let context = Context {
                 reader: &overlay,
+                database: self.database,
                 ..env.context
             };
             let reply = match Command::parse(args) {

@@ -4,6 +4,7 @@
 #![allow(dead_code)]
 
 pub(crate) mod script;
+pub(crate) mod store;
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange, Reader};

@@ -5,6 +5,7 @@
 //! > SET a 1 EX 10      a request of connection 1, in the quoting of redis-cli
 //!   +OK                its reply, indented by two spaces; byte strings are quoted, items of arrays are indented further
 //! 2> GET a             a request of connection 2, which is opened by its first request
+//! > SCAN $cursor       continues at the cursor of the last unfinished SCAN
 //! @ +10001             advances the time by 10001 milliseconds
 //! @ sweep              removes expired keys, and prints the number of removed entries and keys
 //! @ stored             prints the number of entries in the engine
@@ -20,7 +21,7 @@ use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
 use commands::{
-    Context, Decision, ScanCursors, ServerInfo, Session, SessionContext, WatchTable, keyspace,
+    Context, Decision, LocalState, ServerInfo, Session, SessionContext, WatchTable, keyspace,
 };
 use storage::{Batch, Engine, Limits, MemoryEngine};
 use wire::{Protocol, Reply, RequestParser};
@@ -71,10 +72,11 @@ struct World {
     now_ms: u64,
     limits: Limits,
     max_reply_bytes: usize,
-    cursors: ScanCursors,
+    local: LocalState,
     watches: WatchTable,
     sessions: BTreeMap<u64, Session>,
     host: TestHost,
+    cursor: String,
 }
 
 /// Runs a scenario and returns its text with the actual replies.
@@ -84,10 +86,11 @@ pub(crate) fn play(script: &str) -> String {
         now_ms: START_MS,
         limits: Limits::default(),
         max_reply_bytes: usize::MAX,
-        cursors: ScanCursors::new(1),
+        local: LocalState::default(),
         watches: WatchTable::new(),
         sessions: BTreeMap::new(),
         host: TestHost::default(),
+        cursor: String::new(),
     };
     let mut played = String::new();
     for line in script.lines().filter(|line| !line.starts_with("  ")) {
@@ -142,7 +145,7 @@ impl World {
         } else {
             id.parse().unwrap()
         };
-        let args = parse(request);
+        let args = parse(&request.replace("$cursor", &self.cursor));
         let mut batch = Batch::new();
         let session = self.sessions.entry(id).or_insert_with(|| Session::new(id));
         let mut env = SessionContext {
@@ -153,7 +156,8 @@ impl World {
                 limits: self.limits,
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
-                cursors: &self.cursors,
+                database: commands::Database::default(),
+                local: &self.local,
             },
             batch: &mut batch,
             watches: &mut self.watches,
@@ -164,6 +168,11 @@ impl World {
         self.data.write(&batch).unwrap();
         let closes = matches!(decision, Decision::Close(_));
         let mut text = show(&decision.into_reply(), protocol);
+        if request.starts_with("SCAN")
+            && let Some(cursor) = text.split('"').nth(1).filter(|cursor| *cursor != "0")
+        {
+            self.cursor = cursor.to_owned();
+        }
         if closes {
             text += "  (closed)\n";
             self.sessions.remove(&id).unwrap().end(&mut self.watches);

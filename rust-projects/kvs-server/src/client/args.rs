@@ -91,8 +91,8 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
     },
     /// Import pairs from a file of JSON lines
     ///
-    /// Each line is {"key": "...", "value": "...", "expires_at_ms": N}, where expires_at_ms is optional. Bytes that are not UTF-8 are written as
-    /// key_base64 and value_base64. The whole file is checked before anything is stored.
+    /// Each line is {"db": N, "key": "...", "value": "...", "expires_at_ms": N}, where db and expires_at_ms are optional. Bytes that are not UTF-8
+    /// are written as key_base64 and value_base64. The whole file is checked before anything is stored.
     #[command(after_help = "Examples:
   kvs-client import pairs.jsonl
   kvs-client export - --addr 10.0.0.1:4000 | kvs-client import -")]
@@ -100,7 +100,7 @@ If the key does not exist, `Key not found` goes to standard error, and the exit 
         /// File to import; - for standard input, which is checked line by line
         file: PathBuf,
     },
-    /// Export all pairs to a file of JSON lines
+    /// Export the pairs of all databases to a file of JSON lines
     #[command(after_help = "Examples:
   kvs-client export pairs.jsonl
   kvs-client export --match 'user:*' - | gzip > users.jsonl.gz

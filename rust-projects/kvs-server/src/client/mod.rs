@@ -76,7 +76,8 @@ pub fn run(args: Args, out: &mut dyn Write) -> Result<(), Failure> {
         ),
         Action::Import { file } => transfer::import(&mut connect()?, &file),
         Action::Export { file, pattern } => {
-            transfer::export(&mut connect()?, &file, pattern.map(OsString::into_vec), out)
+            let pattern = pattern.map(OsString::into_vec);
+            transfer::export(&mut connect()?, &file, pattern.as_deref(), out)
         }
     }
 }
@@ -120,7 +121,9 @@ fn scan(
     {
         keys.truncate(left);
         if json {
-            left -= transfer::fetch(server, &keys, |pair| print(out, pair.to_json().as_bytes()))?;
+            left -= transfer::fetch(server, commands::Database::default(), &keys, |pair| {
+                print(out, pair.to_json().as_bytes())
+            })?;
         } else {
             for key in &keys {
                 print(out, key)?;

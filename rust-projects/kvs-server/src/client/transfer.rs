@@ -9,6 +9,7 @@ use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
 use std::path::Path;
 
 use bytes::Bytes;
+use commands::Database;
 use commands::pairs::Pair;
 use indicatif::{ProgressBar, ProgressStyle};
 use wire::Reply;
@@ -117,6 +118,8 @@ struct Import<'a> {
     path: &'a Path,
     bar: ProgressBar,
     stored: u64,
+    /// The database that the connection has selected.
+    database: Database,
     /// Numbers of the lines that were sent to the server, but whose replies have not been read yet.
     group: Vec<u64>,
     group_bytes: usize,
@@ -129,6 +132,7 @@ impl<'a> Import<'a> {
             path,
             bar,
             stored: 0,
+            database: Database::default(),
             group: Vec::new(),
             group_bytes: 0,
         }
@@ -161,6 +165,13 @@ impl<'a> Import<'a> {
     }
 
     fn send(&mut self, pair: &Pair, line: u64) -> Result<(), Failure> {
+        if pair.database != self.database {
+            // Wait for the reply, so that the pair is not stored in the wrong database if the server refuses SELECT.
+            self.finish_group()?;
+            let reply = select(self.server, pair.database).map_err(|error| self.cut(&error))?;
+            checked(reply).map_err(|error| line_error(self.path, line, &error, self.stored))?;
+            self.database = pair.database;
+        }
         let sent = match pair.expires_at_ms {
             None => self.server.send(&[b"SET", &pair.key, &pair.value]),
             Some(at) => {
@@ -204,11 +215,15 @@ impl<'a> Import<'a> {
     }
 }
 
-/// Exports all key-value pairs whose key matches the pattern to the file `path`.
+fn select(server: &mut Server, database: Database) -> Result<Reply, wire::ClientError> {
+    server.call(&[b"SELECT", database.to_string().as_bytes()])
+}
+
+/// Exports the key-value pairs of all databases whose key matches the pattern to the file `path`.
 pub(super) fn export(
     server: &mut Server,
     path: &Path,
-    pattern: Option<Vec<u8>>,
+    pattern: Option<&[u8]>,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
     if path == Path::new("-") {
@@ -235,16 +250,23 @@ pub(super) fn export(
 
 fn export_to(
     server: &mut Server,
-    pattern: Option<Vec<u8>>,
+    pattern: Option<&[u8]>,
     out: &mut dyn Write,
 ) -> Result<(), Failure> {
     let bar = counter();
-    let mut cursor = Cursor::new(pattern);
-    while let Some(keys) = cursor.next(server)? {
-        fetch(server, &keys, |pair| {
-            bar.inc(1);
-            print(out, pair.to_json().as_bytes())
-        })?;
+    for database in Database::all() {
+        match select(server, database)? {
+            // A server or cluster of version 0.1 has only database 0.
+            Reply::Error(message) if message.starts_with("ERR DB index is out of range") => break,
+            reply => checked(reply)?,
+        };
+        let mut cursor = Cursor::new(pattern.map(<[u8]>::to_vec));
+        while let Some(keys) = cursor.next(server)? {
+            fetch(server, database, &keys, |pair| {
+                bar.inc(1);
+                print(out, pair.to_json().as_bytes())
+            })?;
+        }
     }
     bar.finish_and_clear();
     out.flush().map_err(Failure::Output)
@@ -268,6 +290,7 @@ fn fetch_group(keys: &[Bytes]) -> usize {
 /// together.
 pub(super) fn fetch(
     server: &mut Server,
+    database: Database,
     keys: &[Bytes],
     mut take: impl FnMut(&Pair) -> Result<(), Failure>,
 ) -> Result<usize, Failure> {
@@ -283,7 +306,7 @@ pub(super) fn fetch(
             server.send(&[b"EXEC"])?;
         }
         for key in group {
-            if let Some(pair) = receive_pair(server, key)? {
+            if let Some(pair) = receive_pair(server, database, key)? {
                 take(&pair)?;
                 taken += 1;
             }
@@ -293,7 +316,11 @@ pub(super) fn fetch(
 }
 
 /// Reads the replies to the four requests that were sent for `key`. Returns `None` if the key no longer exists.
-fn receive_pair(server: &mut Server, key: &[u8]) -> Result<Option<Pair>, Failure> {
+fn receive_pair(
+    server: &mut Server,
+    database: Database,
+    key: &[u8],
+) -> Result<Option<Pair>, Failure> {
     for _ in 0..3 {
         checked(server.receive()?)?;
     }
@@ -303,6 +330,7 @@ fn receive_pair(server: &mut Server, key: &[u8]) -> Result<Option<Pair>, Failure
     };
     match &parts[..] {
         [Reply::Bulk(value), Reply::Integer(at)] => Ok(Some(Pair {
+            database,
             key: key.to_vec(),
             value: value.to_vec(),
             // The reply -1 means that the key has no expiry.

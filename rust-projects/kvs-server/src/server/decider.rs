@@ -11,7 +11,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use commands::{
-    Context, Decision, ScanCursors, Scripts, ServerInfo, Session, SessionContext, WatchTable,
+    Context, Decision, LocalState, Scripts, ServerInfo, Session, SessionContext, WatchTable,
     keyspace,
 };
 use scripting::Interpreter;
@@ -34,7 +34,7 @@ pub(crate) struct Executor {
 struct State {
     scripts: Interpreter,
     watches: WatchTable,
-    cursors: ScanCursors,
+    local: LocalState,
     /// Changes of the current command; reused to save allocations.
     batch: Batch,
     /// Changes of earlier commands that are not submitted to the engine yet, and the replies that wait for their submission.
@@ -49,10 +49,10 @@ impl Executor {
         engine: Arc<dyn Durability>,
         committer: Arc<Committer>,
         config: &Config,
-    ) -> Self {
+    ) -> commands::Result<Self> {
         let engine_limits = engine.limits();
         let now_ms = wall_clock_ms();
-        Self {
+        Ok(Self {
             limits: Limits {
                 value_bytes: engine_limits
                     .value_bytes
@@ -63,14 +63,14 @@ impl Executor {
             state: Mutex::new(State {
                 scripts: Interpreter::new(scripting::system_clock),
                 watches: WatchTable::new(),
-                cursors: ScanCursors::new(now_ms),
+                local: LocalState::load(engine.latest())?,
                 batch: Batch::new(),
                 pending: RefCell::default(),
                 now_ms,
             }),
             engine,
             committer,
-        }
+        })
     }
 
     /// Starts to execute the requests of a connection that have arrived together: locks the state, and reads the clock once for all of them.
@@ -152,7 +152,8 @@ impl Pipeline<'_> {
                 limits: self.decider.limits,
                 scripts: Some(&state.scripts),
                 max_reply_bytes: self.decider.max_reply_bytes,
-                cursors: &state.cursors,
+                database: commands::Database::default(),
+                local: &state.local,
             },
             batch: &mut state.batch,
             watches: &mut state.watches,

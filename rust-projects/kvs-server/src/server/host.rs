@@ -96,11 +96,21 @@ impl ServerHost {
         .collect()
     }
 
-    /// Returns the number of keys as a section of INFO. Counting takes time proportional to the number of keys.
     fn keyspace(&self) -> Fields {
-        match keyspace::count(self.engine.latest(), wall_clock_ms()) {
-            Ok(0) => Vec::new(),
-            Ok(keys) => vec![("db0", format!("keys={keys}"))],
+        const NAMES: [&str; 16] = [
+            "db0", "db1", "db2", "db3", "db4", "db5", "db6", "db7", "db8", "db9", "db10", "db11",
+            "db12", "db13", "db14", "db15",
+        ];
+        match keyspace::counts(self.engine.latest(), wall_clock_ms()) {
+            Ok(counts) => counts
+                .iter()
+                .map(|count| {
+                    (
+                        NAMES[usize::from(count.database.number())],
+                        count.info_field().1,
+                    )
+                })
+                .collect(),
             Err(error) => vec![("error", error.to_string().replace(['\r', '\n'], " "))],
         }
     }
@@ -163,7 +173,7 @@ impl ServerInfo for ServerHost {
                     other => other.to_owned(),
                 },
             ),
-            ("databases", "1".to_owned()),
+            ("databases", commands::Database::COUNT.to_string()),
             ("dir", self.config.data_dir.display().to_string()),
             ("maxclients", self.config.max_connections.to_string()),
             ("port", self.port.to_string()),

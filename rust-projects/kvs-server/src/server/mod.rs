@@ -51,6 +51,9 @@ pub enum ServerError {
     /// The limit on open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),
+    /// The stored keys can't be read.
+    #[error(transparent)]
+    Data(#[from] commands::Error),
     /// The server can't listen on the address.
     #[error("cannot listen on {addr}: {source}; choose another address with --addr")]
     Listen {
@@ -139,7 +142,7 @@ async fn serve(
         signal(SignalKind::interrupt()).map_err(ServerError::Start)?,
     );
     let (listener, addr) = listen(socket, config.addr)?;
-    let shared = share(config, opened, committer, addr);
+    let shared = share(config, opened, committer, addr)?;
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         %addr,
@@ -204,10 +207,10 @@ fn share(
     opened: open::OpenEngine,
     committer: &Arc<Committer>,
     addr: SocketAddr,
-) -> Arc<Shared> {
+) -> commands::Result<Arc<Shared>> {
     let stats = Arc::new(Stats::new());
-    Arc::new(Shared {
-        decider: Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config),
+    Ok(Arc::new(Shared {
+        decider: Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?,
         committer: Arc::clone(committer),
         host: ServerHost {
             config,
@@ -218,7 +221,7 @@ fn share(
             stats: Arc::clone(&stats),
         },
         stats,
-    })
+    }))
 }
 
 /// Completes when SIGTERM or SIGINT arrives.

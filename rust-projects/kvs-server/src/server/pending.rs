@@ -180,6 +180,10 @@ impl Reader for View<'_> {
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         self.reader().approximate_size(range)
     }
+
+    fn usage(&self, column: u8) -> Result<storage::Usage> {
+        self.reader().usage(column)
+    }
 }
 
 impl ServerInfo for View<'_> {

@@ -63,7 +63,7 @@ impl TestServer {
             runtime.block_on(async {
                 let any = "127.0.0.1:0".parse().unwrap();
                 let (listener, addr) = listen(bind(any).unwrap(), any).unwrap();
-                let shared = share(config, opened, &committer, addr);
+                let shared = share(config, opened, &committer, addr).unwrap();
                 tokio::spawn(Arc::clone(&committer).relay());
                 tokio::spawn(async move {
                     while let Some(block) = blocks.recv().await {

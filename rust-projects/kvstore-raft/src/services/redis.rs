@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use commands::{Admitted, Command, ServerInfo, Session};
+use commands::{Admitted, Command, Database, ServerInfo, Session, Version};
 use raft::Refused;
 use replica::{Answer, Request};
 use resp_server::{Client, Handler, Memory, Next, Requests, Stats};
@@ -79,6 +79,8 @@ struct ClientHandler {
     host: NodeHost,
     inbox: NodeHandle,
     steps: VecDeque<(Protocol, Step)>,
+    /// The database in which all of `steps` start.
+    database: Database,
     /// Says whether the connection stays open after the last step.
     next: Next,
 }
@@ -114,6 +116,7 @@ struct Group {
 impl Handler for ClientHandler {
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
         if self.steps.is_empty() {
+            self.database = self.session.database();
             self.next = self.plan(requests).await;
             self.report_memory();
         }
@@ -148,10 +151,12 @@ impl ClientHandler {
             host: NodeHost {
                 password,
                 status: None,
+                version: Version::V0_1,
                 stats: Arc::clone(&inbox.metrics().clients),
             },
             inbox,
             steps: VecDeque::new(),
+            database: Database::default(),
             next: Next::Read,
         }
     }
@@ -176,6 +181,9 @@ impl ClientHandler {
             let name = request.args.first();
             if name.is_some_and(|name| name.eq_ignore_ascii_case(b"INFO")) {
                 self.host.status = self.inbox.status().await;
+            }
+            if name.is_some_and(|name| name.eq_ignore_ascii_case(b"SELECT")) {
+                self.learn_version().await;
             }
             bytes += size(&request.args);
             let admitted = self
@@ -210,11 +218,46 @@ impl ClientHandler {
             let protocol = self.session.protocol();
             bytes += step.as_ref().map_or(0, Step::memory_bytes);
             self.steps.extend(step.map(|step| (protocol, step)));
-            if bytes >= MAX_PLANNED_BYTES {
+            if bytes >= MAX_PLANNED_BYTES || self.may_change_database() {
                 return Next::Again;
             }
         }
         Next::Read
+    }
+
+    /// Returns true if the request after the planned steps may be for another database.
+    fn may_change_database(&self) -> bool {
+        let selects = matches!(self.steps.back(), Some((_, Step::Transaction(commands, _))) if last_selected(commands).is_some());
+        selects || self.session.database() != self.database
+    }
+
+    /// Finds out whether the cluster has more than one database. Asks the leader only if the state of this node says no: it may be outdated.
+    async fn learn_version(&mut self) {
+        let is_allowed = self.session.is_authenticated() || !self.host.requires_password();
+        for kind in [Consistency::StaleRead, self.kind(false)] {
+            if is_allowed && self.host.version == Version::V0_1 {
+                let answer = self.inbox.ask(vec![select(1)], kind).await;
+                if matches!(answer, Answer::Replies(replies) if replies == [Reply::OK]) {
+                    self.host.version = Version::V0_2;
+                }
+            }
+        }
+    }
+
+    /// Executes commands in the selected database.
+    async fn ask_in_database(&self, mut commands: Request, kind: Consistency) -> Answer {
+        let selects = self.database != Database::default();
+        if selects {
+            commands.insert(0, select(self.database.number()));
+        }
+        let mut answer = self.ask(commands, kind).await;
+        if selects
+            && let Answer::Replies(replies) = &mut answer
+            && !replies.is_empty()
+        {
+            replies.remove(0);
+        }
+        answer
     }
 
     /// Adds a command to the last group of commands, or begins a new group. `writes` is true if the command may write.
@@ -247,13 +290,19 @@ impl ClientHandler {
         }
     }
 
-    async fn execute_transaction(&self, commands: Request, kind: Consistency) -> Reply {
+    async fn execute_transaction(&mut self, commands: Request, kind: Consistency) -> Reply {
         let count = commands.len();
-        match self.ask(commands, kind).await {
+        let selected = last_selected(&commands);
+        match self.ask_in_database(commands, kind).await {
             Answer::Replies(replies) if replies.len() < count => {
                 Reply::error("ERR this transaction reads too much: read fewer keys at a time")
             }
-            Answer::Replies(replies) => Reply::Array(replies),
+            Answer::Replies(replies) => {
+                if let Some(database) = selected {
+                    self.session.select(database);
+                }
+                Reply::Array(replies)
+            }
             other => refusal(&other),
         }
     }
@@ -273,7 +322,7 @@ impl ClientHandler {
             Consistency::Write => Request::new(),
             Consistency::Read | Consistency::StaleRead => commands.clone(),
         };
-        let results = match self.ask(commands, kind).await {
+        let results = match self.ask_in_database(commands, kind).await {
             Answer::Replies(results) => results,
             other => vec![refusal(&other); count],
         };
@@ -292,6 +341,18 @@ impl Group {
     fn is_full(&self) -> bool {
         self.commands.len() >= MAX_GROUP_COMMANDS || self.bytes >= MAX_GROUP_BYTES
     }
+}
+
+fn select(database: u8) -> Vec<Bytes> {
+    vec!["SELECT".into(), database.to_string().into()]
+}
+
+/// Returns the database that the last valid SELECT of a transaction names.
+fn last_selected(commands: &Request) -> Option<Database> {
+    commands
+        .iter()
+        .rev()
+        .find_map(|args| Command::parse(args).ok()?.selected(Version::LATEST))
 }
 
 /// Returns the approximate memory of a request's arguments in bytes.
@@ -320,6 +381,8 @@ struct NodeHost {
     password: Option<Arc<Secret>>,
     /// Status of the node at the client's last INFO command.
     status: Option<Status>,
+    /// The cluster version at the client's last SELECT command.
+    version: Version,
     stats: Arc<Stats>,
 }
 
@@ -369,6 +432,10 @@ impl ServerInfo for NodeHost {
 
     fn version(&self) -> &'static str {
         REDIS_VERSION
+    }
+
+    fn cluster_version(&self) -> Version {
+        self.version
     }
 
     fn is_replicated(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use proptest::prelude::*;
-use storage::{Limits, MemoryEngine};
+use storage::{Direction, KeyRange, Limits, MemoryEngine};
 
 use super::*;
 
@@ -26,6 +26,7 @@ fn opened(engine: Arc<dyn StateEngine>) -> Machine {
     machine.bounds.written = 50_000;
     machine.bounds.read_by_writes = 100_000;
     machine.bounds.read_by_reads = 100_000;
+    machine.bounds.read_by_one_read = 100_000;
     machine
 }
 
@@ -165,31 +166,69 @@ fn single_read_command_that_reads_too_much_is_refused() {
     assert!(is_refused(&decided.replies[0]));
 }
 
-/// The test uses the command SCAN, because a server that executes it stores a cursor. A later SCAN shows whether the cursor exists.
 #[test]
-fn logged_reads_run_only_on_the_server_that_answers_the_client() {
-    let commands = ["SET a 1", "SET b 1", "SCAN 0 COUNT 1"];
-    let goes_on = |node| {
-        let mut machine = machine();
-        apply(&mut machine, &[entry(1, node, &commands)]);
-        let scan = vec!["SCAN".into(), "1".into()];
-        !matches!(
-            machine.read(&vec![scan]).unwrap().replies[0],
-            Reply::Error(_)
-        )
+fn read_commands_in_the_log_run_only_on_the_answering_server() {
+    let read_bytes = |node| {
+        let entries = [entry(1, node, &["SET a 1", "GET a"])];
+        let (_, effects) = machine().apply(&entries, SERVER, BOOT, 1).unwrap();
+        effects.read_bytes
     };
-    assert!(goes_on(SERVER));
-    assert!(!goes_on(SERVER + 1));
+    assert!(read_bytes(SERVER) > 0);
+    assert_eq!(read_bytes(SERVER + 1), 0);
+}
+
+/// Opens a state machine with low limits at the latest cluster version.
+fn upgraded() -> Machine {
+    let mut machine = machine();
+    machine.own.version = Version::LATEST;
+    machine
+}
+
+#[test]
+fn select_in_a_log_entry_lasts_until_the_end_of_the_entry() {
+    let mut machine = upgraded();
+    let entries = [
+        entry(1, SERVER + 1, &["SELECT 3", "SELECT 16", "SET a 3"]),
+        entry(2, SERVER, &["GET a", "SELECT 3", "GET a"]),
+    ];
+    assert_eq!(
+        apply(&mut machine, &entries),
+        [Reply::Null, Reply::OK, Reply::bulk("3")]
+    );
+}
+
+#[test]
+fn gaps_in_a_large_value_count_as_read() {
+    let commands = ["SETRANGE a 60000 x", "GET a", "GET a"];
+    let replies = apply(&mut upgraded(), &[entry(1, 1, &commands)]);
+    assert_eq!(replies.iter().position(is_refused), Some(2));
+}
+
+/// A restart removes the key from the server's filter, so only the other server reads the old value for SET.
+#[test]
+fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
+    let hashes = [false, true].map(|restarts| {
+        let mut machine = upgraded();
+        apply(&mut machine, &[entry(1, 1, &["SET a 1 EX 9", "PERSIST a"])]);
+        if restarts {
+            machine = opened(Arc::clone(&machine.engine));
+        }
+        apply(&mut machine, &[entry(2, 1, &["SET a 2"; 1000])]);
+        machine.hash()
+    });
+    assert_eq!(hashes[0], hashes[1]);
 }
 
 fn command() -> impl Strategy<Value = String> {
     let key = || prop::sample::select(vec!["a", "b", "c"]);
     prop_oneof![
-        (key(), 0..9000).prop_map(|(key, at)| format!("SETRANGE {key} {at} x")),
+        (key(), 0..30_000).prop_map(|(key, at)| format!("SETRANGE {key} {at} x")),
         (key(), key()).prop_map(|(key, value)| format!("APPEND {key} {value}")),
         key().prop_map(|key| format!("GETDEL {key}")),
         key().prop_map(|key| format!("EXPIRE {key} 100")),
         Just("FLUSHALL".to_owned()),
+        key().prop_map(|key| format!("SET {key} 1")),
+        (0..2).prop_map(|database| format!("SELECT {database}")),
         Just("KEYS *".to_owned()),
     ]
 }
@@ -210,9 +249,9 @@ proptest! {
             entry(index, SERVER, &commands)
         });
         let entries: Vec<_> = entries.collect();
-        let mut one = machine();
+        let mut one = upgraded();
         apply(&mut one, &entries);
-        let mut other = machine();
+        let mut other = upgraded();
         let mut rest = &entries[..];
         while !rest.is_empty() {
             let (applied, _) = other.apply(rest, SERVER + 1, BOOT, batch_bytes).unwrap();

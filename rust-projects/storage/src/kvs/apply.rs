@@ -1,5 +1,6 @@
 //! Applying a batch: encodes its frame, updates the index, and counts the records that it supersedes.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -127,7 +128,7 @@ impl ApplyStep<'_> {
 
     fn batch(&mut self, batch: &Batch) {
         let ops = batch.ops();
-        let ranges: Vec<_> = ops.iter().enumerate().filter_map(as_range).collect();
+        let ranges = last_range_deletions(ops);
         for (at, op) in ops.iter().enumerate() {
             // Do not write a change that a later range deletion of the same batch removes. So if a put and a range
             // deletion of its key have the same sequence number, the put is always the later change, even after
@@ -212,6 +213,10 @@ impl ApplyStep<'_> {
         let shared = self.shared;
         let died = shared.index.set(key, version, || shared.positions());
         let was_put = died.is_some_and(|old| old.is_put());
+        let old_len = died.and_then(|old| old.value_len());
+        self.writer
+            .columns
+            .change(key, old_len, version.value_len());
         if let Some(old) = died {
             self.shared.release_record(self.writer, &old, key.len());
         }
@@ -232,6 +237,18 @@ fn op_key(op: &Op) -> &[u8] {
     }
 }
 
+/// Returns the range deletions of a batch in order, each with its index. If a range is deleted several times, returns
+/// only the last deletion, so that the list is short even for a batch of many `FLUSHDB` commands.
+fn last_range_deletions(ops: &[Op]) -> Vec<(usize, &KeyRange)> {
+    let mut ranges: Vec<_> = ops.iter().enumerate().rev().filter_map(as_range).collect();
+    if ranges.len() > 1 {
+        let mut seen = HashSet::new();
+        ranges.retain(|&(_, range)| seen.insert(range.as_slices()));
+        ranges.reverse();
+    }
+    ranges
+}
+
 /// Returns the index of `op` in its batch and its range, if `op` is a range deletion.
 fn as_range((at, op): (usize, &Op)) -> Option<(usize, &KeyRange)> {
     match op {
@@ -241,8 +258,7 @@ fn as_range((at, op): (usize, &Op)) -> Option<(usize, &KeyRange)> {
 }
 
 /// Returns true if a later range deletion of the batch removes the key that `op` writes. `at` is the index of `op` in
-/// the batch. `ranges` contains the batch's range deletions in order. The search ends at the first range that contains
-/// the key, so it is short even for a batch of many `FLUSHALL` commands.
+/// the batch. `ranges` contains the batch's range deletions in order.
 fn removed_later(ranges: &[(usize, &KeyRange)], at: usize, op: &Op) -> bool {
     let (Op::Put { key, .. } | Op::Delete { key }) = op else {
         return false;

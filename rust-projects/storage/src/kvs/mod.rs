@@ -88,7 +88,7 @@ use self::snapshot::{Pin, Registry};
 use crate::file::{DirLock, FileSystem};
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
-    KeyRange, Keys, Limits, Owner, Reader, Result, Seq, Snapshots, SyncPolicy,
+    KeyRange, Keys, Limits, Owner, Reader, Result, Seq, Snapshots, SyncPolicy, Usage,
 };
 
 /// The content of the identity file in a directory of this engine.
@@ -259,6 +259,7 @@ fn share(
             pending_bytes: 0,
             ranges: recovered.ranges,
             next_range,
+            columns: recovered.columns,
             spare: Vec::new(),
         }),
         committer: Mutex::default(),
@@ -375,6 +376,10 @@ impl Reader for LogEngine {
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
         self.visible.approximate_size(range)
+    }
+
+    fn usage(&self, column: u8) -> Result<Usage> {
+        self.visible.usage(column)
     }
 }
 

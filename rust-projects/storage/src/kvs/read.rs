@@ -8,9 +8,9 @@ use bytes::Bytes;
 
 use super::index::{Found, Index, LeafView, ValueLocation, Version};
 use super::segment::segment_path;
-use super::shared::{EngineInner, put_len};
+use super::shared::{EngineInner, lock, put_len};
 use super::snapshot::Pin;
-use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq};
+use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
 impl EngineInner {
     /// Returns the newest value of `key` at the position that `at` returns.
@@ -152,6 +152,21 @@ impl Reader for View {
             total += put_len(step.key.len(), step.version.value_len().unwrap_or(0));
         }
         Ok(total)
+    }
+
+    fn usage(&self, column: u8) -> Result<Usage> {
+        let writer = lock(&self.shared.writer);
+        if self.at() == self.shared.applied() {
+            return Ok(writer.columns.get(column));
+        }
+        drop(writer);
+        let pin = self.pin();
+        let mut scan = Scan::new(&KeyRange::prefix(&[column]), Direction::Forward);
+        let mut usage = Usage::default();
+        while let Some(step) = scan.next_put(&self.shared.index, pin.seq) {
+            usage.change(&step.key, None, step.version.value_len());
+        }
+        Ok(usage)
     }
 }
 

@@ -19,7 +19,7 @@ use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
 use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
-use super::shared::{RangeDeletion, put_len, tombstone_len};
+use super::shared::{Columns, RangeDeletion, put_len, tombstone_len};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
 use crate::log;
@@ -33,6 +33,7 @@ pub(super) struct Recovered {
     pub(super) tail: Option<Arc<Segment>>,
     pub(super) index: Index,
     pub(super) keys: u64,
+    pub(super) columns: Columns,
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     /// Largest sequence number in the data directory.
     pub(super) seq: Seq,
@@ -86,6 +87,7 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
         tail,
         index: merged.index,
         keys: merged.keys,
+        columns: merged.columns,
         ranges: merged.ranges,
         seq,
         recovery,
@@ -243,6 +245,7 @@ struct Merge<'a> {
 struct Merged {
     index: Index,
     keys: u64,
+    columns: Columns,
     ranges: BTreeMap<u32, RangeDeletion>,
     /// For each segment id, the total length in bytes of the records that are not superseded.
     live: HashMap<u32, i64>,
@@ -271,7 +274,7 @@ impl<'a> Merge<'a> {
     fn run(mut self) -> Merged {
         let mut builder = Builder::default();
         let mut live: HashMap<u32, i64> = HashMap::new();
-        let mut keys = 0;
+        let (mut keys, mut columns) = (0, Columns::new());
         while let Some(Reverse((key, _))) = self.heap.peek().copied() {
             let (newest, puts) = self.take_key(key);
             let range = self.ranges.newest_over(key);
@@ -283,6 +286,7 @@ impl<'a> Merge<'a> {
                 Some(_) => {}
                 None if newest.is_put() => {
                     keys += 1;
+                    columns.change(key, None, newest.value_len());
                     let len = put_len(key.len(), newest.value_len().unwrap_or(0));
                     *live.entry(newest.segment).or_default() += len as i64;
                     builder.push(key, newest, puts - 1);
@@ -299,6 +303,7 @@ impl<'a> Merge<'a> {
         Merged {
             index: builder.finish(),
             keys,
+            columns,
             ranges,
             live,
             totals: self.totals,

@@ -21,7 +21,7 @@ use super::segment::{Segment, SegmentSet};
 use super::snapshot::Registry;
 use crate::file::DirLock;
 use crate::log::varint_len;
-use crate::{Error, Result, Seq, SyncPolicy};
+use crate::{Error, Result, Seq, SyncPolicy, Usage};
 
 /// Length in bytes from which the memory of a written frame is reused: the operating system provides large allocations
 /// page by page, which is slow.
@@ -97,8 +97,30 @@ pub(super) struct Writer {
     pub(super) pending_bytes: usize,
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     pub(super) next_range: u32,
+    pub(super) columns: Columns,
     /// The memory of a large frame that was written, for reuse by the next frame.
     pub(super) spare: Vec<u8>,
+}
+
+/// The number and size of the pairs for each first byte of a key.
+#[derive(Debug)]
+pub(super) struct Columns(Box<[Usage; 256]>);
+
+impl Columns {
+    pub(super) fn new() -> Self {
+        Self(Box::new([Usage::default(); 256]))
+    }
+
+    pub(super) fn get(&self, column: u8) -> Usage {
+        self.0[usize::from(column)]
+    }
+
+    /// Counts a change of `key`, as [`Usage::change`] does.
+    pub(super) fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
+        if let Some(&column) = key.first() {
+            self.0[usize::from(column)].change(key, old, new);
+        }
+    }
 }
 
 /// A range deletion that is still the latest change of at least one key.

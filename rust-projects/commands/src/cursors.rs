@@ -1,0 +1,143 @@
+//! The cursors of SCAN.
+//!
+//! The position of a scan is the next key, but clients expect a number. So a cursor is a hash of this key, and it has the same meaning on every
+//! server with the same data. A server remembers the keys of its latest cursors. For another cursor, it searches the key with this hash. If the key
+//! no longer exists, the scan starts again: Redis allows SCAN to return a key twice, but not to miss one.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::Bound;
+
+use bytes::Bytes;
+use storage::{Direction, KeyRange, Reader};
+
+use crate::Result;
+use crate::local::hash;
+
+/// Maximum memory for remembered cursors, in bytes. The oldest cursors are dropped first.
+const MAX_BYTES: usize = 8 << 20;
+/// Number of bytes that each key counts in addition to its length, for both limits.
+const KEY_COST_BYTES: usize = 128;
+/// Size of the keys after which a search pauses until the client's next SCAN, in bytes. This is about 30,000 short keys.
+const SEARCH_BYTES: usize = 4 << 20;
+
+/// The latest cursors of a server.
+#[derive(Debug, Default)]
+pub(crate) struct Cursors {
+    /// The engine key of each cursor. During the search for a cursor's key, it is the key at which the search continues.
+    keys: BTreeMap<u64, Bytes>,
+    /// The cursors in `keys`, the oldest first.
+    order: VecDeque<u64>,
+    bytes: usize,
+    /// The engine key of the last cursor that the server returned.
+    latest: Option<Bytes>,
+}
+
+impl Cursors {
+    /// Returns the cursor for a scan that continues at `engine_key`.
+    pub(crate) fn open(&mut self, engine_key: &[u8]) -> u64 {
+        // Copy the key, because it may share a large buffer.
+        let key = Bytes::copy_from_slice(engine_key);
+        let cursor = cursor_of(&key);
+        self.latest = Some(key.clone());
+        self.remember(cursor, key);
+        cursor
+    }
+
+    /// Returns the part of `range` that a scan at `cursor` has not visited yet. Returns `None` if the search for the cursor's key needs another call.
+    pub(crate) fn resume(
+        &mut self,
+        reader: &dyn Reader,
+        range: &KeyRange,
+        cursor: u64,
+    ) -> Result<Option<KeyRange>> {
+        let is_wanted = |key: &Bytes| cursor_of(key) == cursor;
+        let reached = match self.keys.get(&cursor) {
+            _ if cursor == 0 => None,
+            Some(key) if is_wanted(key) => Some(key.clone()),
+            Some(key) => search(reader, &starting_at(range, key), cursor)?,
+            None => match self
+                .search_after_latest(reader, range, cursor)?
+                .filter(is_wanted)
+            {
+                Some(key) => Some(key),
+                None => search(reader, range, cursor)?,
+            },
+        };
+        let Some(key) = reached else {
+            return Ok(Some(range.clone()));
+        };
+        let rest = is_wanted(&key).then(|| starting_at(range, &key));
+        self.remember(cursor, key);
+        Ok(rest)
+    }
+
+    /// Searches after the server's last cursor. The key is there if a client sends the requests of one scan to several nodes in turn.
+    fn search_after_latest(
+        &self,
+        reader: &dyn Reader,
+        range: &KeyRange,
+        cursor: u64,
+    ) -> Result<Option<Bytes>> {
+        match &self.latest {
+            Some(latest) => search(reader, &starting_at(range, latest), cursor),
+            None => Ok(None),
+        }
+    }
+
+    fn remember(&mut self, cursor: u64, key: Bytes) {
+        self.bytes += cost(&key);
+        match self.keys.insert(cursor, key) {
+            Some(old) => self.bytes -= cost(&old),
+            None => self.order.push_back(cursor),
+        }
+        while self.bytes > MAX_BYTES
+            && let Some(oldest) = self.order.pop_front()
+        {
+            self.bytes -= self.keys.remove(&oldest).map_or(0, |key| cost(&key));
+        }
+    }
+}
+
+/// Returns a number from 1 to 2^53 - 1. JavaScript clients would round a larger number, and 0 marks the start and the end of a scan.
+fn cursor_of(engine_key: &[u8]) -> u64 {
+    (hash(engine_key) >> 11).max(1)
+}
+
+fn cost(key: &[u8]) -> usize {
+    KEY_COST_BYTES + key.len()
+}
+
+/// Returns the key of `cursor`, or the key at which the search pauses. Returns `None` at the end of `range`.
+fn search(reader: &dyn Reader, range: &KeyRange, cursor: u64) -> Result<Option<Bytes>> {
+    let mut bytes = 0;
+    for key in reader.scan_keys(range, Direction::Forward) {
+        let key = key?;
+        bytes += cost(&key);
+        if cursor_of(&key) == cursor || bytes > SEARCH_BYTES {
+            return Ok(Some(key));
+        }
+    }
+    Ok(None)
+}
+
+/// Returns the part of `range` that begins at `key`, or all of `range` if it does not contain `key`.
+pub(crate) fn starting_at(range: &KeyRange, key: &Bytes) -> KeyRange {
+    let mut range = range.clone();
+    if range.contains(key) {
+        range.start = Bound::Included(key.clone());
+    }
+    range
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn memory_for_cursors_is_limited() {
+        let mut cursors = Cursors::default();
+        let ids: Vec<_> = (0..200).map(|byte| cursors.open(&[byte; 60_000])).collect();
+        assert_eq!(cursors.keys.len(), MAX_BYTES / 60_128);
+        assert!(!cursors.keys.contains_key(&ids[0]) && cursors.keys.contains_key(&ids[199]));
+    }
+}

@@ -1,0 +1,219 @@
+//! Large values, stored in several records so that a command can read or change a part of them.
+//!
+//! Chunks do not overlap, and each begins at a multiple of the page size. Bytes that no chunk covers are zero. A change writes the pages that it
+//! touches as new chunks, and keeps the rest of each old chunk as a chunk of its own. The next change of the same page then writes only this page.
+//!
+//! ```text
+//!   before   [ 0 ................................ 64 KiB ]
+//!   change                      x
+//!   after    [ 0 ... 24 KiB ][ page ][ 32 KiB ... 64 KiB ]
+//! ```
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use storage::{Batch, Direction, KeyRange, Reader, Usage};
+
+use super::{Column, Database, NEXT_ID_KEY};
+use crate::{Error, Result};
+
+/// Maximum length of a chunk, in bytes.
+pub(crate) const CHUNK_BYTES: usize = 64 << 10;
+/// The unit in which chunks are changed, in bytes.
+const PAGE_BYTES: usize = 8 << 10;
+
+/// The location and size of a large value.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Chunks {
+    database: Database,
+    id: u64,
+    /// Length of the value in bytes.
+    pub(super) len: usize,
+    /// Total length of the chunks in bytes. It is less than `len` if the value has gaps.
+    stored: usize,
+}
+
+impl Chunks {
+    /// Stores `payload` under a new id. Before the next call, `reader` must show the changes of this call.
+    pub(super) fn create(
+        reader: &dyn Reader,
+        database: Database,
+        payload: &Bytes,
+        batch: &mut Batch,
+    ) -> Result<Self> {
+        let id = reader.get(NEXT_ID_KEY)?.map_or(0, |id| last_number(&id));
+        batch.put(NEXT_ID_KEY, (id + 1).to_be_bytes().to_vec());
+        let mut chunks = Self {
+            database,
+            id,
+            len: payload.len(),
+            stored: 0,
+        };
+        chunks.put(0, payload, batch);
+        Ok(chunks)
+    }
+
+    pub(super) fn decode(database: Database, mut bytes: &[u8]) -> Option<Self> {
+        Some(Self {
+            database,
+            id: bytes.try_get_u64().ok()?,
+            len: bytes.try_get_u64().ok()?.try_into().ok()?,
+            stored: bytes.try_get_u64().ok()?.try_into().ok()?,
+        })
+    }
+
+    pub(super) fn encode(&self) -> Vec<u8> {
+        [self.id, self.len as u64, self.stored as u64]
+            .map(u64::to_be_bytes)
+            .concat()
+    }
+
+    /// Returns the bytes in `range`. Only error messages use `key`.
+    pub(super) fn read(
+        &self,
+        reader: &dyn Reader,
+        key: &[u8],
+        range: Range<usize>,
+    ) -> Result<Bytes> {
+        let mut bytes = vec![0; range.len()];
+        let mut found = 0;
+        for entry in reader.scan(&self.covering(reader, &range)?, Direction::Forward) {
+            let (chunk_key, chunk) = entry?;
+            found += copy_overlap(&chunk, offset_of(&chunk_key), &mut bytes, range.start);
+        }
+        // A lost chunk looks like a gap, but the total length of the real gaps is known.
+        if found + self.len < range.len() + self.stored {
+            let key = String::from_utf8_lossy(key).into_owned();
+            return Err(Error::MissingChunk { key });
+        }
+        Ok(bytes.into())
+    }
+
+    /// Writes `patch` at `offset`, and extends the value if necessary.
+    pub(super) fn write(
+        &mut self,
+        reader: &dyn Reader,
+        offset: usize,
+        patch: &[u8],
+        batch: &mut Batch,
+    ) -> Result<()> {
+        if patch.is_empty() {
+            return Ok(());
+        }
+        let end = offset + patch.len();
+        self.len = self.len.max(end);
+        let pages = offset - offset % PAGE_BYTES..end.next_multiple_of(PAGE_BYTES).min(self.len);
+        let mut bytes = vec![0; pages.len()];
+        for entry in reader.scan(&self.covering(reader, &pages)?, Direction::Forward) {
+            let (chunk_key, chunk) = entry?;
+            let at = offset_of(&chunk_key);
+            if copy_overlap(&chunk, at, &mut bytes, pages.start) == 0 {
+                continue;
+            }
+            self.stored -= chunk.len();
+            if at < pages.start {
+                self.put(at, &chunk.slice(..pages.start - at), batch);
+            } else if at > pages.start {
+                batch.delete(chunk_key);
+            }
+            if at + chunk.len() > pages.end {
+                self.put(pages.end, &chunk.slice(pages.end - at..), batch);
+            }
+        }
+        copy_overlap(patch, offset, &mut bytes, pages.start);
+        self.put(pages.start, &bytes.into(), batch);
+        Ok(())
+    }
+
+    /// Stores a copy of the value in `database`.
+    pub(super) fn copy(
+        &self,
+        reader: &dyn Reader,
+        database: Database,
+        batch: &mut Batch,
+    ) -> Result<Self> {
+        let id = Self::create(reader, database, &Bytes::new(), batch)?.id;
+        let copy = Self {
+            database,
+            id,
+            ..*self
+        };
+        for entry in reader.scan(&self.keys(0..self.len), Direction::Forward) {
+            let (chunk_key, chunk) = entry?;
+            batch.put(copy.key(offset_of(&chunk_key)), chunk);
+        }
+        Ok(copy)
+    }
+
+    pub(super) fn remove(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<()> {
+        // Delete single keys, because each range deletion slows down all other changes of its batch.
+        for chunk_key in reader.scan_keys(&self.keys(0..self.len), Direction::Forward) {
+            batch.delete(chunk_key?);
+        }
+        Ok(())
+    }
+
+    pub(super) fn usage(&self, reader: &dyn Reader) -> Result<Usage> {
+        let mut usage = Usage {
+            keys: 0,
+            bytes: self.stored as u64,
+        };
+        for chunk_key in reader.scan_keys(&self.keys(0..self.len), Direction::Forward) {
+            usage.change(&chunk_key?, None, Some(0));
+        }
+        Ok(usage)
+    }
+
+    fn put(&mut self, offset: usize, bytes: &Bytes, batch: &mut Batch) {
+        for (index, chunk) in bytes.chunks(CHUNK_BYTES).enumerate() {
+            batch.put(
+                self.key(offset + index * CHUNK_BYTES),
+                bytes.slice_ref(chunk),
+            );
+        }
+        self.stored += bytes.len();
+    }
+
+    /// Returns the engine keys of the chunks that can contain bytes of `range`.
+    fn covering(&self, reader: &dyn Reader, range: &Range<usize>) -> Result<KeyRange> {
+        let before = self.keys(range.start.saturating_sub(CHUNK_BYTES - 1)..range.start + 1);
+        let first = reader.scan_keys(&before, Direction::Reverse).next();
+        let start = first
+            .transpose()?
+            .map_or(range.start, |key| offset_of(&key));
+        Ok(self.keys(start..range.end))
+    }
+
+    /// Returns the engine keys of the chunks that begin in `offsets`.
+    fn keys(&self, offsets: Range<usize>) -> KeyRange {
+        KeyRange::half_open(self.key(offsets.start), self.key(offsets.end))
+    }
+
+    fn key(&self, offset: usize) -> Bytes {
+        let [id, offset] = [self.id, offset as u64].map(u64::to_be_bytes);
+        self.database.engine_key(Column::Chunks, &id, &offset)
+    }
+}
+
+fn offset_of(chunk_key: &[u8]) -> usize {
+    last_number(chunk_key) as usize
+}
+
+/// Returns the last eight bytes as a big-endian number.
+fn last_number(bytes: &[u8]) -> u64 {
+    bytes
+        .iter()
+        .fold(0, |number, &byte| number << 8 | u64::from(byte))
+}
+
+/// Copies the bytes that two parts of a value have in common, and returns their number. The parts begin at the offsets `source_at` and `target_at`.
+fn copy_overlap(source: &[u8], source_at: usize, target: &mut [u8], target_at: usize) -> usize {
+    let start = source_at.max(target_at);
+    let end = (source_at + source.len()).min(target_at + target.len());
+    if start >= end {
+        return 0;
+    }
+    target[start - target_at..end - target_at]
+        .copy_from_slice(&source[start - source_at..end - source_at]);
+    end - start
+}

@@ -1,0 +1,228 @@
+//! The head of a key: the record with its expiry, and with its value or the location of its chunks.
+
+use std::ops::Range;
+
+use bytes::{Buf, Bytes};
+use storage::{Batch, Reader, Usage};
+
+use super::chunks::Chunks;
+use super::{Column, Database, TIME_BYTES, counted_bytes, is_due};
+use crate::{Error, Result};
+
+const FLAG_EXPIRES: u8 = 1;
+const FLAG_CHUNKS: u8 = 2;
+/// Maximum length, in bytes, of a key that is looked up without an allocation.
+const STACK_KEY_BYTES: usize = 256;
+
+/// A stored value.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Value {
+    /// Expiry time in milliseconds since 1970; `None` if the value does not expire.
+    pub expires_at_ms: Option<u64>,
+    /// The user's value.
+    pub payload: Bytes,
+}
+
+impl Value {
+    /// Returns whether the value has expired at `now_ms`.
+    pub fn is_expired(&self, now_ms: u64) -> bool {
+        self.expires_at_ms.is_some_and(|at| is_due(at, now_ms))
+    }
+
+    /// Decodes `envelope`, a result of [`encode`]. Only error messages use `key`.
+    ///
+    /// # Errors
+    /// [`Error::UnknownFlags`] and [`Error::TruncatedValue`].
+    pub fn decode(key: &[u8], envelope: &Bytes) -> Result<Self> {
+        let (_, value) = decode(key, envelope.clone(), FLAG_EXPIRES)?;
+        Ok(value)
+    }
+}
+
+/// Returns the flags of `envelope`, and the rest as a value.
+fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value)> {
+    let len = envelope.len();
+    let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
+    if flags & !known_flags != 0 {
+        return Err(Error::UnknownFlags {
+            key: String::from_utf8_lossy(key).into_owned(),
+            flags,
+        });
+    }
+    let time = (flags & FLAG_EXPIRES != 0).then(|| envelope.try_get_u64());
+    let value = Value {
+        expires_at_ms: time.transpose().map_err(|_| truncated(key, len))?,
+        payload: envelope,
+    };
+    Ok((flags, value))
+}
+
+fn truncated(key: &[u8], len: usize) -> Error {
+    let key = String::from_utf8_lossy(key).into_owned();
+    Error::TruncatedValue { key, len }
+}
+
+/// Encodes a payload and its expiry as one record.
+pub fn encode(payload: &[u8], expires_at_ms: Option<u64>) -> Bytes {
+    encode_with(0, payload, expires_at_ms)
+}
+
+fn encode_with(flags: u8, content: &[u8], expires_at_ms: Option<u64>) -> Bytes {
+    Bytes::from(match expires_at_ms {
+        None => [&[flags], content].concat(),
+        Some(at) => [&[flags | FLAG_EXPIRES][..], &at.to_be_bytes(), content].concat(),
+    })
+}
+
+/// The main record of a key.
+#[derive(Debug, Clone)]
+pub(crate) struct Head {
+    /// Expiry time in milliseconds since 1970; `None` if the value does not expire.
+    pub(crate) expires_at_ms: Option<u64>,
+    pub(crate) content: Content,
+}
+
+/// A value, or its location.
+#[derive(Debug, Clone)]
+pub(crate) enum Content {
+    Inline(Bytes),
+    Chunks(Chunks),
+}
+
+impl Head {
+    /// Returns the head of `key`, even if the key has expired.
+    pub(crate) fn read(
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+    ) -> Result<Option<Self>> {
+        let envelope = if key.len() < STACK_KEY_BYTES {
+            let mut engine_key = [0; STACK_KEY_BYTES];
+            engine_key[0] = database.column(Column::Heads);
+            engine_key[1..=key.len()].copy_from_slice(key);
+            reader.get(&engine_key[..=key.len()])?
+        } else {
+            reader.get(&database.value_key(key))?
+        };
+        let Some(envelope) = envelope else {
+            return Ok(None);
+        };
+        let len = envelope.len();
+        let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS)?;
+        let content = if flags & FLAG_CHUNKS == 0 {
+            Content::Inline(value.payload)
+        } else {
+            let chunks = Chunks::decode(database, &value.payload);
+            Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)
+        };
+        Ok(Some(Self {
+            expires_at_ms: value.expires_at_ms,
+            content,
+        }))
+    }
+
+    pub(super) fn encode(&self) -> Bytes {
+        match &self.content {
+            Content::Inline(payload) => encode(payload, self.expires_at_ms),
+            Content::Chunks(chunks) => {
+                encode_with(FLAG_CHUNKS, &chunks.encode(), self.expires_at_ms)
+            }
+        }
+    }
+
+    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
+        self.expires_at_ms.is_some_and(|at| is_due(at, now_ms))
+    }
+
+    /// Returns the length of the value in bytes.
+    pub(crate) fn len(&self) -> usize {
+        match &self.content {
+            Content::Inline(payload) => payload.len(),
+            Content::Chunks(chunks) => chunks.len,
+        }
+    }
+
+    /// Returns the size of all records of `key` as the memory limit counts it, in bytes. Does not read the chunks.
+    pub(crate) fn counted_bytes(&self, reader: &dyn Reader, key: &[u8]) -> Result<u64> {
+        let mut usage = Usage::default();
+        let content_len = match &self.content {
+            Content::Inline(payload) => payload.len(),
+            Content::Chunks(chunks) => {
+                usage = chunks.usage(reader)?;
+                usage.change(key, None, Some(1));
+                chunks.encode().len()
+            }
+        };
+        // Besides the key, each record has a column byte. The head also has the flags.
+        let time_len = self.expires_at_ms.map_or(0, |_| TIME_BYTES);
+        usage.change(key, None, Some(2 + time_len + content_len));
+        usage.change(key, None, self.expires_at_ms.map(|_| 1 + TIME_BYTES));
+        Ok(counted_bytes(usage))
+    }
+
+    /// Returns the value if it is stored in the head. A number is always stored there.
+    pub(crate) fn inline(&self) -> Option<&Bytes> {
+        match &self.content {
+            Content::Inline(payload) => Some(payload),
+            Content::Chunks(_) => None,
+        }
+    }
+
+    /// Returns the whole value. Only error messages use `key`.
+    pub(crate) fn into_payload(self, reader: &dyn Reader, key: &[u8]) -> Result<Bytes> {
+        match self.content {
+            Content::Inline(payload) => Ok(payload),
+            Content::Chunks(chunks) => chunks.read(reader, key, 0..chunks.len),
+        }
+    }
+
+    /// Returns the bytes in `range`, which must lie within the value and not be empty. Only error messages use `key`.
+    pub(crate) fn part(
+        &self,
+        reader: &dyn Reader,
+        key: &[u8],
+        range: Range<usize>,
+    ) -> Result<Bytes> {
+        match &self.content {
+            // Copy the part, because a slice would keep the whole value in memory.
+            Content::Inline(payload) => Ok(Bytes::copy_from_slice(&payload[range])),
+            Content::Chunks(chunks) => chunks.read(reader, key, range),
+        }
+    }
+
+    /// Removes all records of `key`, which has this head.
+    pub(crate) fn remove(
+        &self,
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+        batch: &mut Batch,
+    ) -> Result<()> {
+        batch.delete(database.value_key(key));
+        self.remove_extra_records(reader, database, key, batch)
+    }
+
+    pub(super) fn remove_extra_records(
+        &self,
+        reader: &dyn Reader,
+        database: Database,
+        key: &[u8],
+        batch: &mut Batch,
+    ) -> Result<()> {
+        self.unlist(database, key, batch);
+        match &self.content {
+            Content::Inline(_) => Ok(()),
+            Content::Chunks(chunks) => chunks.remove(reader, batch),
+        }
+    }
+
+    /// Removes `key` from the columns `expiry` and `large`.
+    pub(super) fn unlist(&self, database: Database, key: &[u8], batch: &mut Batch) {
+        if let Some(at) = self.expires_at_ms {
+            batch.delete(database.expiry_key(at, key));
+        }
+        if self.inline().is_none() {
+            batch.delete(database.large_key(key));
+        }
+    }
+}

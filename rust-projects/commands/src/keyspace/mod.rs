@@ -1,0 +1,180 @@
+//! Storage format of strings and their expiry.
+//!
+//! # What it is
+//!
+//! The first byte of an engine key is its *column*. Each database has four columns. Numbers are big-endian.
+//!
+//! ```text
+//!   column   database 0   database n   rest of the key          value
+//!   heads    r            0x80 + n     key                      flags [expires_at_ms: u64, if flags & 1] content
+//!   expiry   e            0x90 + n     expires_at_ms: u64, key  (empty)
+//!   chunks   0xa0         0xa0 + n     id: u64, offset: u64     a part of a large value
+//!   large    0xb0         0xb0 + n     key                      (empty)
+//! ```
+//!
+//! The content of a head is the value itself. For a large value (`flags & 2`), it is three `u64`: the id of the chunks, the length of the value, and
+//! the total length of the chunks. The column `large` lists the keys of these values. The engine key `0xc0` holds the next unused id.
+//!
+//! # What it guarantees
+//!
+//! Each change of a key writes or deletes its head. The *extra records* of a key, which are those in the other three columns, change in the same
+//! batch. Commands never see an expired value, so the time at which [`expire_due`] removes it does not matter. As in Redis, a value still exists
+//! during the millisecond of its expiry.
+//!
+//! # Limits
+//!
+//! Version 0.1 uses only the columns `r` and `e`, and a plain SET leaves the old expiry entry. Such an outdated entry stays until its time has come.
+
+mod chunks;
+mod database;
+mod head;
+mod slot;
+mod sweep;
+
+use storage::{Batch, KeyRange, Op, Reader, Usage};
+
+pub(crate) use chunks::CHUNK_BYTES;
+pub(crate) use database::Column;
+pub use database::Database;
+pub(crate) use head::{Content, Head};
+pub use head::{Value, encode};
+pub(crate) use slot::Slot;
+pub(crate) use sweep::{ExpiryEntry, expired_keys};
+pub use sweep::{Swept, expire_due, next_expiry_ms};
+
+use crate::Result;
+
+/// Maximum difference in length between an engine key and the user's key, in bytes.
+pub const KEY_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
+/// Maximum difference in length between an engine value and the user's value, in bytes.
+pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
+
+const TIME_BYTES: usize = 8;
+/// The engine key of the next unused id for chunks.
+const NEXT_ID_KEY: &[u8] = &[0xc0];
+/// Number of bytes that each record counts in addition to its key and value, for the memory that the server needs to find it.
+const RECORD_OVERHEAD_BYTES: u64 = 64;
+/// Maximum number of expired keys that a count examines, so that it is fast even if many keys expire at once.
+const MAX_EXPIRED_IN_COUNT: usize = 100;
+
+/// Returns the value of `key` unless it has expired at `now_ms`.
+///
+/// # Errors
+/// Reading failed, or the value has an unknown format.
+pub fn get(
+    reader: &dyn Reader,
+    database: Database,
+    key: &[u8],
+    now_ms: u64,
+) -> Result<Option<Value>> {
+    let head = Head::read(reader, database, key)?;
+    let Some(head) = head.filter(|head| !head.is_expired(now_ms)) else {
+        return Ok(None);
+    };
+    Ok(Some(Value {
+        expires_at_ms: head.expires_at_ms,
+        payload: head.into_payload(reader, key)?,
+    }))
+}
+
+/// Sets `key` in database 0 to `payload`, as one record. Does not remove the extra records of the old value.
+pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<u64>) {
+    let database = Database::default();
+    batch.put(database.value_key(key), encode(payload, expires_at_ms));
+    if let Some(at) = expires_at_ms {
+        batch.put(database.expiry_key(at, key), "");
+    }
+}
+
+/// Returns whether `engine_key` belongs to the format of this module.
+pub fn owns(engine_key: &[u8]) -> bool {
+    Database::split(engine_key).is_some() || engine_key == NEXT_ID_KEY
+}
+
+/// Removes the keys of the databases 1 to 15, and all chunks.
+pub(crate) fn clear_new_columns(batch: &mut Batch) {
+    let end = vec![NEXT_ID_KEY[0] + 1];
+    batch.delete_range(KeyRange::half_open(vec![Column::Heads as u8], end));
+}
+
+/// Returns the number of bytes by which a change counts towards the engine's limit on batches.
+pub fn op_bytes(op: &Op) -> usize {
+    match op {
+        Op::Put { key, value } => key.len() + value.len(),
+        Op::Delete { key } => key.len(),
+        Op::DeleteRange { .. } => 2 * KEY_OVERHEAD_BYTES,
+    }
+}
+
+/// Returns the size of all databases as the memory limit counts it: the keys and values of all records, and 64 bytes for each record.
+///
+/// # Errors
+/// Reading failed.
+pub fn used_bytes(reader: &dyn Reader) -> Result<u64> {
+    Database::all()
+        .flat_map(|database| Column::ALL.map(|column| database.column(column)))
+        .map(|column| Ok(counted_bytes(reader.usage(column)?)))
+        .sum()
+}
+
+pub(crate) fn counted_bytes(usage: Usage) -> u64 {
+    usage.bytes + usage.keys * RECORD_OVERHEAD_BYTES
+}
+
+/// The number of keys in a database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct KeyCount {
+    /// The database that was counted.
+    pub database: Database,
+    /// Number of keys. If more than 100 expired keys wait for their removal, the others of them are included.
+    pub keys: u64,
+    /// Number of keys with an expiry. Outdated expiry entries of version 0.1 are included.
+    pub expiring: u64,
+}
+
+impl KeyCount {
+    /// Returns the name and the value of the database's field in the section `Keyspace` of INFO. As in Redis, `avg_ttl=0` means that the average is
+    /// unknown.
+    pub fn info_field(&self) -> (String, String) {
+        let Self {
+            database,
+            keys,
+            expiring,
+        } = self;
+        (
+            format!("db{database}"),
+            format!("keys={keys},expires={expiring},avg_ttl=0"),
+        )
+    }
+}
+
+/// Returns the number of keys at `now_ms` in each database that is not empty.
+///
+/// # Errors
+/// Reading failed, or a value or an expiry entry has an unknown format.
+pub fn counts(reader: &dyn Reader, now_ms: u64) -> Result<Vec<KeyCount>> {
+    Database::all()
+        .map(|database| count(reader, database, now_ms))
+        .filter(|count| !matches!(count, Ok(KeyCount { keys: 0, .. })))
+        .collect()
+}
+
+pub(crate) fn count(reader: &dyn Reader, database: Database, now_ms: u64) -> Result<KeyCount> {
+    let mut keys = reader.usage(database.column(Column::Heads))?.keys;
+    let mut entries = reader.usage(database.column(Column::Expiry))?.keys;
+    for entry in ExpiryEntry::before(reader, database, now_ms).take(MAX_EXPIRED_IN_COUNT) {
+        // Other threads may write between these reads, so the differences can be negative.
+        keys = keys.saturating_sub(u64::from(entry?.head(reader)?.is_some()));
+        entries = entries.saturating_sub(1);
+    }
+    Ok(KeyCount {
+        database,
+        keys,
+        expiring: entries.min(keys),
+    })
+}
+
+/// Returns whether a value with this expiry time has expired at `now_ms`.
+pub(crate) fn is_due(expires_at_ms: u64, now_ms: u64) -> bool {
+    now_ms > expires_at_ms
+}

@@ -1,0 +1,136 @@
+//! Finds and removes expired keys.
+
+use std::collections::BTreeSet;
+
+use bytes::{Buf, Bytes};
+use storage::{Batch, Direction, KeyRange, Reader};
+
+use super::{Column, Database, Head};
+use crate::{Error, Result};
+
+/// Numbers of entries and keys that [`expire_due`] removed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Swept {
+    /// Number of expiry entries removed, including outdated ones. If it is below the `limit` of [`expire_due`], no further entries are due.
+    pub entries: usize,
+    /// Number of keys removed.
+    pub keys: usize,
+}
+
+/// Removes up to `limit` due expiry entries, and the values that expire at those times. Write the batch to the engine before the next command and
+/// before the next call of this function.
+///
+/// # Errors
+/// Reading failed, or a value or an expiry entry has an unknown format.
+pub fn expire_due(
+    reader: &dyn Reader,
+    now_ms: u64,
+    limit: usize,
+    batch: &mut Batch,
+) -> Result<Swept> {
+    let mut swept = Swept::default();
+    let mut removals = Batch::new();
+    for entry in ExpiryEntry::all_before(reader, now_ms)?.take(limit) {
+        let entry = entry?;
+        if let Some(head) = entry.head(reader)? {
+            head.remove(reader, entry.database, &entry.key, &mut removals)?;
+            swept.keys += 1;
+        } else {
+            removals.delete(entry.database.expiry_key(entry.at_ms, &entry.key));
+        }
+        swept.entries += 1;
+    }
+    batch.extend(removals);
+    Ok(swept)
+}
+
+/// Returns the earliest expiry time in all databases, in milliseconds since 1970, or `None` if no key expires.
+///
+/// # Errors
+/// Reading failed, or an expiry entry has an unknown format.
+pub fn next_expiry_ms(reader: &dyn Reader) -> Result<Option<u64>> {
+    let first = ExpiryEntry::all_before(reader, u64::MAX)?.next();
+    Ok(first.transpose()?.map(|entry| entry.at_ms))
+}
+
+/// Returns the keys that are still stored although they have expired.
+pub(crate) fn expired_keys(
+    reader: &dyn Reader,
+    database: Database,
+    now_ms: u64,
+) -> Result<BTreeSet<Bytes>> {
+    let mut keys = BTreeSet::new();
+    for entry in ExpiryEntry::before(reader, database, now_ms) {
+        let entry = entry?;
+        if entry.head(reader)?.is_some() {
+            keys.insert(entry.key);
+        }
+    }
+    Ok(keys)
+}
+
+/// A record of the column `expiry`.
+pub(crate) struct ExpiryEntry {
+    pub(crate) database: Database,
+    pub(crate) key: Bytes,
+    at_ms: u64,
+}
+
+impl ExpiryEntry {
+    /// Returns the entries of `database` with a time before `end_ms`, the earliest first.
+    pub(super) fn before(
+        reader: &dyn Reader,
+        database: Database,
+        end_ms: u64,
+    ) -> impl Iterator<Item = Result<Self>> {
+        let start = vec![database.column(Column::Expiry)];
+        let range = KeyRange::half_open(start, database.expiry_key(end_ms, b""));
+        reader
+            .scan_keys(&range, Direction::Forward)
+            .map(move |entry| {
+                let mut key = entry?;
+                let len = key.len();
+                key.advance(1);
+                let at_ms = key
+                    .try_get_u64()
+                    .map_err(|_| Error::TruncatedExpiry { len })?;
+                Ok(Self {
+                    database,
+                    key,
+                    at_ms,
+                })
+            })
+    }
+
+    /// Returns the entries of all databases with a time before `end_ms`, the earliest first.
+    pub(crate) fn all_before(
+        reader: &dyn Reader,
+        end_ms: u64,
+    ) -> Result<impl Iterator<Item = Result<Self>>> {
+        // Most servers use only the first databases, so find the last one that has an entry.
+        let columns = KeyRange::half_open(vec![Column::Expiry as u8], vec![Column::Chunks as u8]);
+        let last = reader
+            .scan_keys(&columns, Direction::Reverse)
+            .next()
+            .transpose()?;
+        let last = last.and_then(|entry| Some(Database::split(&entry)?.0));
+        let mut lists: Vec<_> = Database::all()
+            .take_while(|&database| database <= last.unwrap_or_default())
+            .map(|database| Self::before(reader, database, end_ms).peekable())
+            .collect();
+        Ok(std::iter::from_fn(move || {
+            let firsts = lists.iter_mut().filter_map(|list| {
+                // An error counts as the earliest entry.
+                let at_ms = list.peek()?.as_ref().map_or(0, |entry| entry.at_ms);
+                Some((at_ms, list))
+            });
+            firsts.min_by_key(|(at_ms, _)| *at_ms)?.1.next()
+        }))
+    }
+
+    /// Returns the head of the key, or `None` if the entry is outdated.
+    pub(crate) fn head(&self, reader: &dyn Reader) -> Result<Option<Head>> {
+        let head = Head::read(reader, self.database, &self.key)?;
+        Ok(head.filter(|head| head.expires_at_ms == Some(self.at_ms)))
+    }
+}

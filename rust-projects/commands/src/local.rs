@@ -1,0 +1,119 @@
+//! The state that a server keeps in memory for the commands of all connections.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+
+use storage::{Direction, Op, Reader};
+
+use crate::cursors::Cursors;
+use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
+use crate::{Database, Result};
+
+/// Size of the filter for keys with extra records, in bytes. After one million such keys, it is wrong for 6 % of the other keys.
+const FILTER_BYTES: usize = 2 << 20;
+
+/// The state that a server keeps in memory for the commands of all connections. It is not replicated, and it does not affect the changes that a
+/// command makes.
+///
+/// The default value works with any data, but then SET always reads the old value. Servers use [`LocalState::load`].
+#[derive(Debug, Default)]
+pub struct LocalState {
+    pub(crate) cursors: Mutex<Cursors>,
+    /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or chunks, and is allocated for the first such key.
+    filter: OnceLock<Mutex<Vec<u8>>>,
+    /// True if the filter was built from the stored data.
+    is_loaded: bool,
+    random_numbers: AtomicU64,
+}
+
+impl LocalState {
+    /// Creates the state for the data in `reader`. Reads the keys that have an expiry or chunks, but not their values.
+    ///
+    /// # Errors
+    /// Reading failed.
+    pub fn load(reader: &dyn Reader) -> Result<Self> {
+        let state = Self {
+            is_loaded: true,
+            ..Self::default()
+        };
+        for database in Database::all() {
+            for column in [Column::Expiry, Column::Large] {
+                for engine_key in reader.scan_keys(&database.range(column), Direction::Forward) {
+                    state.record_put(&engine_key?);
+                }
+            }
+        }
+        Ok(state)
+    }
+
+    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another state.
+    pub fn record(&self, ops: &[Op]) {
+        for op in ops {
+            if let Op::Put { key, .. } = op {
+                self.record_put(key);
+            }
+        }
+    }
+
+    fn record_put(&self, engine_key: &[u8]) {
+        let key = match Database::split(engine_key) {
+            Some((_, Column::Expiry, _)) => engine_key.get(KEY_OVERHEAD_BYTES..),
+            Some((_, Column::Large, key)) => Some(key),
+            _ => None,
+        };
+        if let Some(key) = key {
+            self.note_extra_record(key);
+        }
+    }
+
+    pub(crate) fn note_extra_record(&self, key: &[u8]) {
+        if self.is_loaded {
+            let filter = self
+                .filter
+                .get_or_init(|| Mutex::new(vec![0; FILTER_BYTES]));
+            let (index, bit) = filter_bit(key);
+            lock(filter)[index] |= bit;
+        }
+    }
+
+    /// Returns false if `key` certainly has neither an expiry entry nor chunks, in any database.
+    pub(crate) fn may_have_extra_records(&self, key: &[u8]) -> bool {
+        let Some(filter) = self.filter.get() else {
+            return !self.is_loaded;
+        };
+        let (index, bit) = filter_bit(key);
+        lock(filter)[index] & bit != 0
+    }
+
+    /// Returns a pseudo-random number that depends on `seed` and on the number of earlier calls.
+    pub(crate) fn random(&self, seed: u64) -> u64 {
+        let count = self.random_numbers.fetch_add(1, Ordering::Relaxed);
+        hash([seed, count].map(u64::to_le_bytes).as_flattened())
+    }
+}
+
+/// Returns the index of a byte in the filter, and the mask of the bit for `key`.
+fn filter_bit(key: &[u8]) -> (usize, u8) {
+    let hash = hash(key) as usize;
+    (hash / 8 % FILTER_BYTES, 1 << (hash % 8))
+}
+
+/// Returns a hash that is the same on all machines. It mixes each 8 bytes with the finalizer of SplitMix64 (Steele, Lea and Flood, OOPSLA 2014).
+pub(crate) fn hash(bytes: &[u8]) -> u64 {
+    let mix = |mut state: u64| {
+        state = (state ^ state >> 30).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+        state = (state ^ state >> 27).wrapping_mul(0x94d0_49bb_1331_11eb);
+        state ^ state >> 31
+    };
+    let (words, rest) = bytes.as_chunks();
+    let rest = rest
+        .iter()
+        .fold(0, |word, &byte| word << 8 | u64::from(byte));
+    let words = words.iter().copied().map(u64::from_le_bytes).chain([rest]);
+    words.fold(mix(bytes.len() as u64), |state, word| mix(state ^ word))
+}
+
+/// Locks a mutex. Ignores poisoning, because the data is valid after each step.
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,78 @@
+//! A store in memory that executes commands without a session.
+
+use bytes::Bytes;
+use commands::{Command, Context, Database, LocalState, Version, execute, keyspace};
+use storage::{Batch, Engine, Limits, MemoryEngine, Reader};
+use wire::Reply;
+
+pub(crate) struct Store {
+    pub(crate) data: MemoryEngine,
+    pub(crate) now_ms: u64,
+    pub(crate) version: Version,
+    pub(crate) local: LocalState,
+    database: Database,
+}
+
+fn args(words: &[impl AsRef<[u8]>]) -> Vec<Bytes> {
+    words
+        .iter()
+        .map(|word| Bytes::copy_from_slice(word.as_ref()))
+        .collect()
+}
+
+impl Store {
+    pub(crate) fn new() -> Self {
+        let data = MemoryEngine::new();
+        Self {
+            local: LocalState::load(&data).unwrap(),
+            data,
+            now_ms: 1_000_000,
+            version: Version::LATEST,
+            database: Database::default(),
+        }
+    }
+
+    /// Drops the state that a server keeps only in memory.
+    pub(crate) fn restart(&mut self) {
+        self.local = LocalState::load(&self.data).unwrap();
+    }
+
+    /// Executes a command on `reader`. Returns the reply and the changes, but does not write them.
+    pub(crate) fn decide(&self, reader: &dyn Reader, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
+        let context = Context {
+            reader,
+            version: self.version,
+            now_ms: self.now_ms,
+            scripts: None,
+            limits: Limits::default(),
+            max_reply_bytes: usize::MAX,
+            database: self.database,
+            local: &self.local,
+        };
+        let mut batch = Batch::new();
+        let reply = execute(&Command::parse(&args(words)).unwrap(), &context, &mut batch);
+        (reply.unwrap_or_else(|error| error.to_reply()), batch)
+    }
+
+    /// Executes a command and writes its changes. Returns the reply and the changes.
+    pub(crate) fn run(&mut self, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
+        let (reply, batch) = self.decide(&self.data, words);
+        self.data.write(&batch).unwrap();
+        let selected = Command::parse(&args(words)).unwrap().selected(self.version);
+        self.database = selected.unwrap_or(self.database);
+        (reply, batch)
+    }
+
+    /// Executes a command whose words are separated by spaces.
+    pub(crate) fn call(&mut self, line: &str) -> Reply {
+        self.run(&super::words(line)).0
+    }
+
+    /// Removes up to `limit` expired keys, and returns the changes.
+    pub(crate) fn sweep(&self, limit: usize) -> Batch {
+        let mut batch = Batch::new();
+        keyspace::expire_due(&self.data, self.now_ms, limit, &mut batch).unwrap();
+        self.data.write(&batch).unwrap();
+        batch
+    }
+}
