@@ -125,7 +125,8 @@ pub fn encode_request<A: AsRef<[u8]>>(args: &[A], out: &mut Vec<u8>) {
 /// State of the parser.
 #[derive(Debug, Clone, Copy)]
 enum State {
-    /// The parser is between two requests. The first `scanned` bytes of an inline command contain no line end.
+    /// The parser waits for the first line of a request. If a part of an inline command has arrived, `scanned` is the
+    /// number of bytes that were already searched for the line end.
     Start { scanned: usize },
     /// The parser is at the length line of an argument in an array; `missing` arguments have not been read.
     Header { missing: usize },

@@ -45,7 +45,7 @@ fn one_witness_program_computes_many_witnesses() {
 }
 
 #[test]
-fn inputs_can_be_integers_and_negative_numbers() {
+fn inputs_can_be_json_numbers_and_can_be_negative() {
     let wires = witness(r#"{"tag":"-7","price":200,"amount":"1"}"#).expect("in range");
     assert!(satisfies(&wires));
     assert_eq!(wires[2], -Fr::from(7));

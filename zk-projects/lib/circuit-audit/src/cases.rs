@@ -1,6 +1,7 @@
 //! Case analysis for products that share a factor: a wire is unique if it is unique both when the factor is zero and when it is not.
 //!
-//! A zero test consists of two such products, `x * inverse = 1 - out` and `x * out = 0`. If `x` is zero, the first gives `out = 1`; if not,
+//! A test whether the wire `x` is zero has the result `out`, and a helper wire `inverse`.
+//! It consists of two such products, `x * inverse = 1 - out` and `x * out = 0`. If `x` is zero, the first gives `out = 1`; if not,
 //! the second gives `out = 0`. In both cases `out` is unique. `inverse` is unique only in the second case. In the first it is multiplied by
 //! zero in every constraint, so that no other wire depends on it: it is *harmless*.
 

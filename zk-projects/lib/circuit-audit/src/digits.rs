@@ -19,8 +19,8 @@ const MAX_EXCLUSIVE: usize = 256;
 /// Returns whether the sum of the terms determines the value of each of its wires, for example the bits of a number.
 ///
 /// That is the case if each weight is greater than the largest sum of all terms with smaller weights, and the largest sum of all terms is
-/// below r: then no two choices of values have the same sum. A negative weight counts by its magnitude, because `-k x` is `k (bound - x)`
-/// up to a constant.
+/// below the field modulus r: then no two choices of values have the same sum. A negative weight counts by its magnitude, because
+/// `-weight * wire` and `weight * (bound - wire)` differ only by a constant.
 pub(super) fn are_unique(terms: &Lc, facts: &Facts) -> bool {
     // Divide all weights by the weight of the lowest digit. It can be 1, or any weight that is not twice another weight.
     let weights: HashSet<Fr> = terms.iter().flat_map(|(_, k)| [*k, -*k]).collect();

@@ -1,7 +1,7 @@
 //! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations that are never zero.
 //!
-//! A wire with the bound 1 is a bit. Bounds follow from `x (x - 1) = 0`, from a product of bits, from a sum of weighted bits below r, and
-//! so on until nothing changes: each constraint bounds the last of its wires that has no bound.
+//! A wire with the bound 1 is a bit. Bounds follow from `wire (wire - 1) = 0`, from a product of bits, from a sum of weighted bits below
+//! the field modulus r, and so on until nothing changes: each constraint bounds the last of its wires that has no bound.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -138,8 +138,11 @@ impl Facts {
         Some((wire, bound))
     }
 
-    /// Computes the upper bound of a wire from the bounds of the other wires, with the equation `wire = (a b - rest) / k` over the
-    /// integers. Returns `None` if the result could be negative or reach r.
+    /// Computes the upper bound of a wire from the bounds of the other wires. Returns `None` if the wire could be negative or
+    /// reach the field modulus r.
+    ///
+    /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient, and `rest` is the sum of the other
+    /// terms. The bound follows from `wire = (a * b - rest) / k`, evaluated over the integers.
     fn bound_by_interval(&self, relation: &Relation, wire: u32) -> Option<BigUint> {
         let zero = Vec::new();
         let (a, b, c) = match relation {
@@ -204,7 +207,7 @@ fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> [Fr; 3]
     }
 }
 
-/// Returns the upper bound of a wire from a relation that contains no other wire, such as `x = k` or `x (x - 1) = 0`.
+/// Returns the upper bound of a wire from a relation that contains no other wire, such as `wire = 5` or `wire (wire - 1) = 0`.
 fn bound_of_root(relation: &Relation, wire: u32) -> Option<BigUint> {
     greatest_root(polynomial(relation, wire, |_| Fr::zero()))
 }

@@ -1,8 +1,10 @@
 //! Searches for other witnesses near a given one, by linearising the constraints while the inputs stay fixed.
 //!
+//! Below, `w` is the witness, `A`, `B` and `C` are the coefficient vectors of one constraint, and `.` is the dot product.
+//!
 //! With the inputs fixed, a small change `v` of the other wires keeps the constraint `(A.w)(B.w) = C.w` to first order exactly if
 //! `(A.w)(B.v) + (B.w)(A.v) - C.v = 0`. These equations are the Jacobian; each vector of its kernel is such a direction. If moreover
-//! `(A.v)(B.v) = 0` in every constraint, `w + t v` is another witness for every `t`: the freedom is *exact*. Otherwise it may end at
+//! `(A.v)(B.v) = 0` in every constraint, `w + t v` is another witness for every number `t`: the freedom is *exact*. Otherwise it may end at
 //! first order, as in `x^2 = 0`.
 //!
 //! Most wires are decided by rows with one remaining wire, as in the propagation of uniqueness. Gaussian elimination, shortest row first,

@@ -88,7 +88,8 @@ pub(super) fn idle(system: &System) -> Vec<Finding> {
     findings
 }
 
-/// Finds selectors that can have other values than 0 and 1. A selector is a wire `s` in `out = l + s (r - l)` or in `s + t + ... = 1`.
+/// Finds selectors that can have other values than 0 and 1. A selector is the wire `s` in `out = left + s (right - left)`, or one of
+/// several wires whose sum must be 1.
 ///
 /// Considers only wires that the prover can choose: inputs, and wires that are not known to be unique.
 pub(super) fn selectors(system: &System, facts: &Facts, unique: &Unique) -> Vec<Finding> {
@@ -139,8 +140,8 @@ pub(super) fn selectors(system: &System, facts: &Facts, unique: &Unique) -> Vec<
 
 /// Returns whether `selector * difference = result` selects between two values, in this constraint or where the result is used.
 ///
-/// With `difference = r - l`, the selection is `l + selector * (r - l)`: it contains some of the terms of `difference` with the opposite
-/// sign.
+/// With `difference = right - left`, the selection is `left + selector * (right - left)`: it contains some of the terms of `difference`
+/// with the opposite sign.
 fn is_choice(system: &System, index: u32, selector: u32, difference: &Lc, result: &Lc) -> bool {
     if !coefficient(difference, selector).is_zero() {
         return false;
@@ -148,8 +149,8 @@ fn is_choice(system: &System, index: u32, selector: u32, difference: &Lc, result
     let outside = result
         .iter()
         .filter(|(wire, _)| *wire != 0 && coefficient(difference, *wire).is_zero());
-    // If `result` is `k * out + rest`, then `out` is `(selector * difference - rest) / k`. Search for a wire `out` that is a selection
-    // between two values.
+    // Let `out` be a wire of `result`, `k` its coefficient, and `rest` the other terms. Then `out` is `(selector * difference - rest) / k`.
+    // Search for a wire `out` that is a selection between two values.
     let here = outside.clone().any(|&(_, k)| {
         k.inverse()
             .is_some_and(|k| is_mixed(&scaled(difference, k), &scaled(result, -k)))

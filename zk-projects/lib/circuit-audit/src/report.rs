@@ -22,7 +22,7 @@ pub enum FindingKind {
     Underconstrained,
     /// A wire that selects between two values, but can have other values than 0 and 1 (bug class Z7 in `docs/security.md`).
     SelectorNotBoolean,
-    /// Weighted bits that can represent both a number and the same number plus r (bug class Z9 in `docs/security.md`).
+    /// Weighted bits that can represent both a number and the same number plus the modulus (bug class Z9 in `docs/security.md`).
     WideDecomposition,
     /// A public input should be computed from the private inputs, but a step of the computation is not constrained (bug class Z8 in
     /// `docs/security.md`).

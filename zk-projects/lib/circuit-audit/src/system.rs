@@ -232,7 +232,7 @@ fn two_valued_sum(relation: &Relation) -> Option<Lc> {
     if without_constant(a) != without_constant(b) {
         return None;
     }
-    // The value of `a` where `b` is zero.
+    // The value of the factor `a` when the factor `b` is zero.
     let other = coefficient(a, 0) - slope * coefficient(b, 0) / coefficient(b, wire);
     let scale = other.inverse()?;
     Some(a.iter().map(|&(wire, k)| (wire, k * scale)).collect())

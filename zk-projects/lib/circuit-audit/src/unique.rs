@@ -241,8 +241,8 @@ fn has_one_solution(relation: &Relation, wire: u32, facts: &Facts) -> bool {
     if k.is_zero() && constant(c).is_some_and(|c| !c.is_zero()) {
         return true;
     }
-    // The constraint has the form `(inside * wire + x) * factor = k * wire + y`. It has only one solution if `inside * factor - k` is not
-    // zero.
+    // The constraint has the form `(inside * wire + x) * factor = k * wire + y`, where `x` and `y` are the terms without the wire.
+    // It has only one solution if `inside * factor - k` is not zero.
     let limit: Fr = k * inside
         .inverse()
         .expect("the wire is inside one of the factors");

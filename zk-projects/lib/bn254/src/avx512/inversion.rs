@@ -71,11 +71,11 @@ pub(crate) unsafe fn scaled_one<L: Lanes>() -> L {
     L::splat(L::Number::from(16_u64))
 }
 
-/// Returns the inverses of numbers that are not zero.
+/// Returns the inverses of elements that are not zero.
 #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
 unsafe fn inverted<L: Lanes>(numbers: L) -> L {
     let mut numbers = numbers.reduce().to_array();
-    // Lanes contain 16 n for a number n. The inverse of that is 1 / (16 n), but 16 / n is needed.
+    // Lanes contain 16 n for an element n. The inverse of that is 1 / (16 n), but 16 / n is needed.
     batch_inversion_and_mul(&mut numbers, &L::Number::from(256_u64));
     L::from_array(numbers)
 }

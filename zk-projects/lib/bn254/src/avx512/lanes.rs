@@ -1,11 +1,11 @@
-//! Eight numbers of BN254's base field at once, with AVX-512 IFMA.
+//! Eight elements of BN254's base field at once, with AVX-512 IFMA.
 //!
-//! A number is five limbs of 52 bits, because `vpmadd52` multiplies 52 by 52 bits; limb i of eight numbers is one register. Products are
+//! An element is five limbs of 52 bits, because `vpmadd52` multiplies 52 by 52 bits; limb i of eight elements is one register. Products are
 //! Montgomery's with R = 2^260 ([Gueron, Krasnov: Software implementation of modular exponentiation, using advanced vector
-//! instructions][gk]), where arkworks has R = 2^256: numbers are multiplied by 16 on the way in ([`super::packed`]).
+//! instructions][gk]), where arkworks has R = 2^256: elements are multiplied by 16 on the way in ([`super::packed`]).
 //!
-//! A number in memory is *reduced*: below q. In registers it may be *loose*: below 4 q, each limb below 2^52. Sums and differences that are
-//! used in a product or in `reduce` are below 8 q. Products take and return loose numbers: with a, b < 8 q, a b / 2^260 + q < 2 q.
+//! A stored element is *reduced*: below q. In registers it may be *loose*: below 4 q, each limb below 2^52. Sums and differences that are
+//! used in a product or in `reduce` are below 8 q. Products take and return loose elements: with a, b < 8 q, a b / 2^260 + q < 2 q.
 //!
 //! [gk]: https://doi.org/10.1007/978-3-642-31662-3_9
 
@@ -69,11 +69,11 @@ const fn negative_inverse() -> u64 {
 /// The multiple of the field's modulus q that is added to a difference to keep it positive.
 #[derive(Debug, Clone, Copy)]
 pub enum Above {
-    /// Adds the modulus q. The subtracted number must be at most q.
+    /// Adds the modulus q. The subtracted element must be at most q.
     One = 0,
-    /// Adds twice the modulus q. The subtracted number must be at most 2 q.
+    /// Adds twice the modulus q. The subtracted element must be at most 2 q.
     Two = 1,
-    /// Adds four times the modulus q. The subtracted number must be at most 4 q.
+    /// Adds four times the modulus q. The subtracted element must be at most 4 q.
     Four = 2,
 }
 
@@ -81,30 +81,30 @@ pub enum Above {
 pub trait Lanes: Copy + Zeroize {
     /// One element of the field in memory.
     type Number: Field;
-    /// The 64-bit words of eight numbers below the modulus q: the first register contains the first word of each number, and so on.
+    /// The 64-bit words of eight elements below the modulus q: the first register contains the first word of each element, and so on.
     type Words;
 
     unsafe fn unpack(words: Self::Words) -> Self;
-    /// Converts numbers below the modulus q from limbs of 52 bits to 64-bit words.
+    /// Converts elements below the modulus q from limbs of 52 bits to 64-bit words.
     unsafe fn pack(self) -> Self::Words;
     /// Returns `number` in each lane.
     unsafe fn splat(number: Self::Number) -> Self;
-    /// Returns the numbers of the lanes as an array. All numbers must be below the modulus q.
+    /// Returns the elements of the lanes as an array. All elements must be below the modulus q.
     unsafe fn to_array(self) -> [Self::Number; LANES];
     unsafe fn from_array(numbers: [Self::Number; LANES]) -> Self;
-    /// Multiplies numbers below 4 q, where q is the modulus. The result is below 4 q.
+    /// Multiplies elements below 4 q, where q is the modulus. The result is below 4 q.
     unsafe fn mul(self, other: Self) -> Self;
-    /// Squares numbers below 4 q, where q is the modulus. The result is below 4 q.
+    /// Squares elements below 4 q, where q is the modulus. The result is below 4 q.
     unsafe fn square(self) -> Self;
-    /// Adds numbers. The sum must stay below 8 times the modulus q, or below 4 q if the sum becomes a factor in Fq2.
+    /// Adds elements. The sum must stay below 8 times the modulus q, or below 4 q if the sum becomes a factor in Fq2.
     unsafe fn plus(self, other: Self) -> Self;
     /// Returns `self - other + above`, which must be below 8 q. `above` is a multiple of the modulus q, and must be at least `other`.
     unsafe fn minus(self, other: Self, above: Above) -> Self;
     /// Reduces each lane modulo q. The input must be below 4 q, or have the form `product - a - b` with `a` and `b` below q.
     unsafe fn reduce(self) -> Self;
-    /// Returns the lanes in which the numbers of `self` and `other` are equal. All numbers must be below the modulus q.
+    /// Returns the lanes in which the elements of `self` and `other` are equal. All elements must be below the modulus q.
     unsafe fn equal(self, other: Self) -> __mmask8;
-    /// Replaces the numbers in the lanes of the mask by those of `other`.
+    /// Replaces the elements in the lanes of the mask by those of `other`.
     unsafe fn replaced(self, mask: __mmask8, other: Self) -> Self;
 }
 
@@ -234,7 +234,7 @@ impl Lanes for Fq8 {
         let q = constant(&MULTIPLES[0]);
         let inverse = _mm512_set1_epi64(NEGATIVE_INVERSE.cast_signed());
         let zero = _mm512_setzero_si512();
-        // One limb more than a number has, because each round drops the lowest limb.
+        // One limb more than an element has, because each round drops the lowest limb.
         let mut sum = [zero; LIMBS + 1];
         for left in self.0 {
             for at in 0..LIMBS {
@@ -286,7 +286,7 @@ impl Lanes for Fq8 {
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     #[inline]
     unsafe fn reduce(self) -> Self {
-        // The number is below 4 q: subtract 2 q and then q, each only if the result is not negative.
+        // The element is below 4 q: subtract 2 q and then q, each only if the result is not negative.
         let below_2 = subtract_if_not_below(self.0, Above::Two);
         Self(subtract_if_not_below(below_2, Above::One))
     }
@@ -312,7 +312,7 @@ impl Lanes for Fq8 {
     }
 }
 
-/// Eight numbers of Fq2, `c0 + c1 u` with `u^2 = -1`.
+/// Eight elements of Fq2, `c0 + c1 u` with `u^2 = -1`.
 #[derive(Debug, Clone, Copy, Zeroize)]
 pub struct Fq2x8 {
     c0: Fq8,

@@ -1,7 +1,7 @@
 //! Points in memory, in whole cache lines. The lines of eight points are loaded together and transposed, so that each register gets the
 //! same word of all eight.
 //!
-//! Vectors contain numbers times 2^260 (mod q), arkworks has them times 2^256. Both coordinates of a packed point are therefore multiplied
+//! Vectors hold field elements times 2^260 (mod q), arkworks has them times 2^256. Both coordinates of a packed point are thus multiplied
 //! by 16. Its words are below q, so that equal coordinates have equal words. Infinity is (0, 0), which is on neither curve.
 
 use std::arch::x86_64::{

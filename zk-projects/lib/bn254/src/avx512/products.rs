@@ -1,10 +1,13 @@
-//! Multiplies eight points by numbers at once, in affine coordinates. All points of a batch do each step together, so that a step needs
+//! Multiplies eight points by scalars at once, in affine coordinates. All points of a batch do each step together, so that a step needs
 //! only one inversion.
 //!
+//! The GLV split writes each scalar as k1 + k2 lambda, where k1 and k2 have at most 127 bits. Multiplying a point P by the constant lambda
+//! takes only one field multiplication.
+//!
 //! ```text
-//! half of a number     5 -3 0 8 ... -7        32 digits of four bits, from -8 to 8
-//! its point            0, P, 2 P, ... 8 P     the same times lambda for the other half
-//! every digit          16 sum + one multiple of P + one of lambda P
+//! k1 or k2             5 -3 0 8 ... -7        32 digits of four bits, from -8 to 8
+//! multiples of P       0, P, 2 P, ... 8 P     for k1; the same multiples of lambda P for k2
+//! for each digit       sum = 16 sum + one multiple of P + one of lambda P
 //! ```
 //!
 //! A product takes 131 doublings with 7 multiplications each, and 70 additions with 6 multiplications each.
@@ -29,7 +32,7 @@ pub(crate) const FEWEST: usize = 32;
 
 /// Number of bits of a digit.
 const WINDOW: usize = 4;
-/// Number of digits in each half of a scalar. A half is below 2^127, so the last digit has no carry.
+/// Number of digits of k1, and of k2. Their absolute values are below 2^127, so the last digit has no carry.
 const WINDOWS: usize = 32;
 /// Number of multiples that are computed for each point: one for each digit from 0 to 8.
 const MULTIPLES: usize = (1 << (WINDOW - 1)) + 1;
@@ -79,11 +82,11 @@ unsafe fn leave<K: Packed>(blocks: &[AffineX8<K>], count: usize) -> Vec<Affine<K
 
 /// A batch of products that is being computed.
 ///
-/// Everything that depends on the numbers is wiped, because they may be secret. The sums are wiped too: intermediate sums reveal digits.
+/// Everything that depends on the scalars is wiped, because they may be secret. The sums are wiped too: intermediate sums reveal digits.
 struct Walk<C: Split> {
     /// The multiples 0, 1, 2 and so on of each point, and of lambda times the point.
     tables: [Vec<C::Wide>; 2],
-    /// The digits of all scalars, ordered by window (lowest first), then by half, then by scalar.
+    /// The digits of all scalars, ordered by window (lowest first), then k1 before k2, then by scalar.
     digits: Zeroizing<Vec<i8>>,
     sums: Zeroizing<Vec<AffineX8<C::Wide>>>,
     /// The multiples that the next addition adds to the sums.
@@ -145,7 +148,7 @@ impl<C: Split> Walk<C> {
         }
     }
 
-    /// Looks up the multiples for the digits of one window. `side` is 0 for the first halves of the numbers, and 1 for the second halves.
+    /// Looks up the multiples for the digits of one window. `side` selects a part of each scalar's GLV split: 0 for k1, 1 for k2.
     #[target_feature(enable = "avx512f,avx512dq,avx512ifma")]
     unsafe fn choose(&mut self, window: usize, side: usize) {
         let points = self.sums.len() * LANES;
@@ -163,8 +166,8 @@ impl<C: Split> Walk<C> {
     }
 }
 
-/// Returns the digits of all scalars, ordered by window (lowest first), then by half, then by scalar. The digits of a negative half are
-/// negated.
+/// Returns the digits of all scalars, ordered by window (lowest first), then k1 before k2, then by scalar. If k1 or k2 is negative,
+/// its digits are negated.
 fn digits<C: Split>(pairs: &[&(Factor, Affine<C>)], points: usize) -> Zeroizing<Vec<i8>> {
     let mut digits = Zeroizing::new(vec![0; WINDOWS * 2 * points]);
     for (at, (factor, _)) in pairs.iter().enumerate() {

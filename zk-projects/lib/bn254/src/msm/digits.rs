@@ -5,21 +5,21 @@ use ark_ff::PrimeField;
 use ark_std::rand::RngCore;
 use zeroize::Zeroizing;
 
-/// Number of bits of a number below r, plus one for the carry of signed digits.
+/// Number of bits of a scalar below r, plus one for the carry of signed digits.
 const BITS: usize = Fr::MODULUS_BIT_SIZE as usize + 1;
 
-/// Numbers in base 2^window with digits between -2^(window-1) and 2^(window-1). Wiped when dropped.
+/// Scalars in base 2^window with digits between -2^(window-1) and 2^(window-1). Wiped when dropped.
 #[derive(Debug, Clone)]
 pub struct SignedDigits {
     window: usize,
     windows: usize,
     len: usize,
-    /// The digits of all numbers in the lowest window, then those in the next one.
+    /// The digits of all scalars in the lowest window, then those in the next one.
     rows: Zeroizing<Vec<i16>>,
 }
 
 impl SignedDigits {
-    /// Splits numbers into windows of `window` bits.
+    /// Splits scalars into windows of `window` bits.
     ///
     /// # Panics
     ///
@@ -49,7 +49,7 @@ impl SignedDigits {
         }
     }
 
-    /// Returns random numbers of `windows` digits. Each digit is uniform among its 2^window values.
+    /// Returns random scalars of `windows` digits. Each digit is uniform among its 2^window values.
     ///
     /// # Panics
     ///
@@ -76,7 +76,7 @@ impl SignedDigits {
         self.window
     }
 
-    /// Returns the number of windows into which each number is split.
+    /// Returns the number of windows into which each scalar is split.
     #[must_use]
     pub fn windows(&self) -> usize {
         self.windows
@@ -94,7 +94,7 @@ impl SignedDigits {
         self.len == 0
     }
 
-    /// Returns the digits of all numbers in one window; the lowest window is 0.
+    /// Returns the digits of all scalars in one window; the lowest window is 0.
     #[must_use]
     pub fn row(&self, window: usize) -> &[i16] {
         &self.rows[window * self.len..(window + 1) * self.len]
@@ -110,7 +110,7 @@ pub fn best_window(points: usize) -> usize {
         .unwrap_or(2)
 }
 
-/// Returns the `count` bits of a number that begin at bit `from`. Bits beyond the highest limb are zero.
+/// Returns the `count` bits of a scalar that begin at bit `from`. Bits beyond the highest limb are zero.
 fn bits(limbs: &[u64; 4], from: usize, count: usize) -> i32 {
     let (limb, shift) = (from / 64, from % 64);
     let low = limbs.get(limb).map_or(0, |limb| limb >> shift);

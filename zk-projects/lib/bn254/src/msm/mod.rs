@@ -1,12 +1,12 @@
 //! Multi-scalar multiplication (MSM): the sum of `scalar * point` over many points. A prover spends most of its time here.
 //!
-//! The algorithm is Pippenger's bucket method with signed digits: each number is split into windows of a few bits. For each window the
+//! The algorithm is Pippenger's bucket method with signed digits: each scalar is split into windows of a few bits. For each window the
 //! points are sorted into buckets by their digit, every bucket is added up, and the sums are weighted by their digits. [Bernstein, Doumen,
 //! Lange, Oosterwijk: Faster batch forgery identification][bdlo], section 4, describes the method.
 //!
-//! Guarantees: the sum is exact for any numbers and any points, also for infinity and repeated points.
+//! Guarantees: the sum is exact for any scalars and any points, also for infinity and repeated points.
 //!
-//! Limits: its time depends on the numbers, for example on how many are zero. An attacker who can measure a prover's time to microseconds
+//! Limits: its time depends on the scalars, for example on how many are zero. An attacker who can measure a prover's time to microseconds
 //! may learn this number, as with every Groth16 prover in use.
 //!
 //! Almost all additions are of affine points that share an inversion (`batch`): they take six multiplications each, where the usual
@@ -15,7 +15,7 @@
 //! weighted only once ([`sum`]).
 //!
 //! ```text
-//!   numbers  --digits-->  3 -1 0 2 ...      one row of digits for each window
+//!   scalars  --digits-->  3 -1 0 2 ...      one row of digits for each window
 //!   points   --sort---->  |b1: P7 -P2 P9| |b2: P1| |b3: P0 P4|     -P goes where P goes
 //!            --halve--->  |b1: P7-P2, P9| ...  until each holds one
 //!            --weigh--->  1 b1 + 2 b2 + 3 b3
@@ -95,7 +95,7 @@ pub fn sum_with<P: Curve>(backend: Backend, parts: &[MsmTerm<'_, P>]) -> Project
 ///
 /// # Panics
 ///
-/// If there are not as many numbers as points.
+/// If there are not as many scalars as points.
 pub fn window_sums<P: Curve>(points: &[Affine<P>], digits: &SignedDigits) -> Vec<Projective<P>> {
     assert_eq!(digits.len(), points.len(), "a number for each point");
     let parts = [MsmTerm::new(points, digits)];
@@ -149,7 +149,7 @@ fn windows_in<F: PointRepr>(
 ///
 /// # Panics
 ///
-/// If there are not as many numbers as points.
+/// If there are not as many scalars as points.
 pub fn msm<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> Projective<P> {
     let digits = SignedDigits::new(numbers, best_window(points.len()));
     sum(&[MsmTerm::new(points, &digits)])

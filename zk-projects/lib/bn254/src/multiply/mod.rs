@@ -1,8 +1,8 @@
-//! Products of points and numbers, faster than in `ark-ec`: the curve's endomorphism splits a number into two halves ([GLV]), and both are
+//! Products of points and scalars, faster than in `ark-ec`: the curve's endomorphism splits a scalar into k1 and k2 ([GLV]), and both are
 //! processed in one sequence of doublings.
 //!
 //! ```text
-//! k P = k0 P + k1 (lambda P)      lambda P costs one multiplication of a coordinate; k0, k1 below 2^127
+//! k P = k1 P + k2 (lambda P)      lambda P costs one multiplication of a coordinate; k1, k2 below 2^127
 //! ```
 //!
 //! Many products are computed together, on all cores: eight at once if the processor has AVX-512 IFMA (`avx512`), else one after the other
@@ -25,24 +25,24 @@ use zeroize::Zeroize;
 use crate::avx512::products as avx512;
 use crate::msm::{Backend, Curve};
 
-/// A curve with a GLV endomorphism, which allows splitting a scalar into two short halves.
+/// A curve with a GLV endomorphism, which allows splitting a scalar into two short parts, k1 and k2.
 pub trait Split: Curve + GLVConfig {}
 
 impl<C: Curve + GLVConfig> Split for C {}
 
-/// A scalar, split into two halves for GLV multiplication in G1 or G2.
+/// A scalar, split into k1 and k2 for GLV multiplication in G1 or G2.
 #[derive(Clone, Copy, Zeroize)]
 pub struct Factor {
-    /// For each half: true if it is negative, and its absolute value, which is below 2^127.
+    /// For k1 and for k2: true if it is negative, and its absolute value, which is below 2^127.
     pub(crate) halves: [(bool, u128); 2],
 }
 
 impl Factor {
-    /// Splits a number.
+    /// Splits a scalar.
     ///
     /// # Panics
     ///
-    /// Never: both halves are below 2^127.
+    /// Never: k1 and k2 are below 2^127.
     #[must_use]
     pub fn new<C: Split>(number: Fr) -> Self {
         let half = |(positive, half): (bool, Fr)| {

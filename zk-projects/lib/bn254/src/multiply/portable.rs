@@ -1,4 +1,4 @@
-//! Portable scalar multiplication, one point at a time. Both halves of a scalar use signed digits and share one sequence of doublings.
+//! Portable scalar multiplication, one point at a time. The GLV parts k1 and k2 use signed digits and share their doublings.
 //!
 //! ```text
 //! k0  = ...0 0 0 -3 0 0 0 0 5     at most one of four neighbouring digits is not zero; P, 3 P, 5 P, 7 P are computed first
@@ -18,7 +18,7 @@ pub(super) const TOGETHER: usize = 128;
 const WINDOW: u32 = 4;
 /// Number of odd multiples that are computed for a point: 1, 3, ... 2^(WINDOW - 1) - 1.
 const MULTIPLES: usize = 1 << (WINDOW - 2);
-/// Number of digits for each of the two halves of a factor: 128 bits and a carry.
+/// Number of digits of k1, and of k2: 128 bits and a carry.
 const DIGITS: usize = 129;
 
 /// Multiplies each point by its scalar.

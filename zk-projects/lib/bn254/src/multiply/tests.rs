@@ -6,7 +6,7 @@ use rand_chacha::ChaCha20Rng;
 
 use super::*;
 
-/// Returns zero, one, small and large numbers, numbers near powers of two, and the negatives of all of them.
+/// Returns zero, one, small and large scalars, scalars near powers of two, and the negatives of all of them.
 fn numbers(random: &mut impl Rng) -> Vec<Fr> {
     let mut numbers: Vec<Fr> = (0..20_u64).map(Fr::from).collect();
     numbers.extend((0..64).map(|shift| Fr::from(u64::MAX >> shift)));
