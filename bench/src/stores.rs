@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn one_wrong_read_fails_the_measurement() {
+    fn measurement_fails_if_a_read_returns_a_wrong_value() {
         assert!(all_right(Name::Sled, 10, 10).is_ok());
         assert!(all_right(Name::Sled, 9, 10).is_err());
     }

@@ -274,7 +274,7 @@ mod tests {
     }
 
     #[test]
-    fn measurement_reports_write_rate_syncs_and_latencies() {
+    fn measurement_of_writers_has_rate_latency_and_sync_count() {
         let dir = tempfile::tempdir().unwrap();
         let figures = writers(&order(dir.path(), 1000, 0.2)).unwrap();
         assert!(figures["writes_per_s"] > 0.0);

@@ -100,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_changed_and_leftover_contract_files_are_reported() {
+    fn every_difference_from_the_compiled_contracts_is_reported() {
         let of = |pairs: &[(&str, &str)]| -> BTreeMap<String, Vec<u8>> {
             let pairs = pairs.iter();
             pairs

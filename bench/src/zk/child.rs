@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn witness_of_another_circuit_fails_the_measurement() {
+    fn measurement_fails_with_a_witness_of_another_circuit() {
         let dir = tempfile::tempdir().unwrap();
         let [one, other] = [5, 6].map(|domain_log2| {
             let circuit = Circuit::Synthetic { domain_log2 };

@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_proofs_fail_the_measurement() {
+    fn measurement_fails_if_a_proof_is_invalid() {
         let dir = tempfile::tempdir().unwrap();
         let circuit = Circuit::Synthetic { domain_log2: 4 };
         prepare(circuit, dir.path()).unwrap();

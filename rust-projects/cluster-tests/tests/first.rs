@@ -133,7 +133,7 @@ async fn large_raw_batches_and_values_are_stored() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn raw_client_puts_scans_swaps_and_deletes() {
+async fn raw_client_can_put_scan_swap_and_delete() {
     let cluster = Cluster::start(1);
     let client = cluster.raw().await;
     for key in ["a", "b", "c"] {

@@ -78,7 +78,7 @@ async fn request_for_another_node_is_counted_as_region_error() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn lock_waits_deadlocks_and_cancellations_are_counted() {
+async fn metrics_count_lock_waits_deadlocks_and_cancellations() {
     let cluster = Cluster::start(1);
     let client = cluster.transactions().await;
     let context = context(&cluster, 1).await;

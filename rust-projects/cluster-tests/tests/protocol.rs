@@ -409,7 +409,7 @@ async fn transaction_is_atomic_without_a_commit_of_its_primary_key() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn deadlock_fails_exactly_one_transaction() {
+async fn exactly_one_transaction_of_a_deadlock_fails() {
     let cluster = Cluster::start(1);
     let client = cluster.transactions().await;
     let mut left = client.begin_pessimistic().await.unwrap();

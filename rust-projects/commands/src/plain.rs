@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn set_and_get_functions_use_the_same_data_as_redis_commands() {
+    fn library_functions_and_redis_commands_share_the_same_data() {
         let engine = MemoryEngine::new();
         let cursors = ScanCursors::new(1);
         let execute = |words: &[&'static str]| {

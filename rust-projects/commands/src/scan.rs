@@ -268,7 +268,7 @@ mod tests {
 
     /// A pattern of 60,000 items and keys of 60,000 bytes: a step handles 64 items, so matching one key takes 56 million steps.
     #[test]
-    fn keys_and_scan_commands_limit_their_pattern_matching_work() {
+    fn pattern_matching_of_one_command_has_a_work_limit() {
         let engine = MemoryEngine::new();
         let mut batch = Batch::new();
         for first in 0..10 {

@@ -133,7 +133,7 @@ fn error(reply: &Reply) -> &str {
 }
 
 #[test]
-fn commands_exists_del_and_scan_load_one_value_at_a_time() {
+fn commands_on_many_keys_load_one_value_at_a_time() {
     for name in ["EXISTS", "TOUCH", "DEL", "UNLINK"] {
         let mut client = Client::new(usize::MAX);
         let reply = client.call(&over_all_keys(name));

@@ -229,7 +229,7 @@ mod tests {
     }
 
     #[test]
-    fn read_that_missed_a_lock_is_ordered_before_the_commit() {
+    fn commit_timestamp_is_above_the_timestamps_of_earlier_reads() {
         let (mut refused, mut unseen, mut seen) = (0, 0, 0);
         let orders = (0_u32..1 << 6).filter(|mask| mask.count_ones() == 2);
         for (mask, by_range) in orders.flat_map(|mask| [(mask, false), (mask, true)]) {
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn max_timestamp_reads_and_two_phase_commits_are_not_tracked() {
+    fn tracking_skips_two_phase_commits_and_reads_at_max_timestamp() {
         let mut in_flight = ConcurrencyManager::new();
         in_flight
             .read_keys(&[], &ReadAt::new(Timestamp::MAX))

@@ -53,7 +53,7 @@ pub struct CheckStatus {
     pub now: Timestamp,
     /// True to roll the transaction back if its primary has neither a lock nor a record; false to refuse the request in this case.
     pub rollback_if_unknown: bool,
-    /// True if the lock that the caller met is pessimistic. The primary may then be unlocked although the transaction is alive.
+    /// True if the lock that the caller met is pessimistic. Such a transaction may be running without a lock on its primary.
     pub about_pessimistic_lock: bool,
     /// True to treat an asynchronous commit as a two-phase commit.
     pub force_two_phases: bool,

@@ -96,7 +96,7 @@ fn otv_an_observed_transaction_does_not_vanish() {
 }
 
 #[test]
-fn get_and_scan_return_own_writes() {
+fn transaction_reads_its_own_writes() {
     let world = World::with_two_accounts();
     let client = world.client();
     let mut one = client.begin().unwrap();

@@ -347,7 +347,7 @@ fn commit(
 }
 
 #[test]
-fn a_writer_waits_until_a_live_lock_expires() {
+fn writer_waits_until_the_lock_of_another_transaction_expires() {
     let world = World::new();
     let client = world.client();
     let alive = prewritten(&world, &["3"], 250);
@@ -382,7 +382,7 @@ fn a_writer_that_gives_up_waiting_leaves_no_locks() {
 }
 
 #[test]
-fn a_reader_does_not_wait_for_a_live_lock() {
+fn reader_does_not_wait_for_the_lock_of_a_running_transaction() {
     let world = World::with_two_accounts();
     let client = world.client();
     let alive = prewritten(&world, &["1", "2"], 10_000);

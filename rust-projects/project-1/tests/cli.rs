@@ -45,7 +45,7 @@ fn invalid_command_line_exits_with_code_2_and_uses_stderr() {
 }
 
 #[test]
-fn set_prints_nothing() {
+fn set_command_prints_nothing() {
     let output = kvs(&["set", "key", "value"]);
     assert!(output.status.success());
     assert_eq!(stdout(&output), "");

@@ -313,8 +313,8 @@ impl RaftLog {
     }
 
     /// Ensures that the active segment has room for a frame of `len` bytes, if necessary by changing to the next
-    /// segment. If `grows` is false, the frame may use the segment that is reserved for votes and purges on a full
-    /// disk.
+    /// segment. `grows` is true if the frame adds entries. On a full disk, only frames without entries may use the
+    /// spare segment.
     pub(crate) fn make_room(&mut self, len: usize, grows: bool) -> Result<()> {
         if self.active.has_room(len) {
             return Ok(());

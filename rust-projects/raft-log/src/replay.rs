@@ -409,7 +409,7 @@ mod tests {
     }
 
     #[test]
-    fn replacing_the_data_of_a_damaged_raft_group_repairs_it() {
+    fn damaged_raft_group_is_repaired_by_replacing_its_data() {
         for anew in [false, true] {
             let damaged = GroupState {
                 latest: 3,

@@ -57,7 +57,7 @@ fn power_loss_at_any_operation_keeps_synced_batches() {
 }
 
 #[test]
-fn power_loss_while_entries_move_to_a_new_segment_loses_nothing() {
+fn entries_survive_a_power_loss_during_their_move_to_a_segment() {
     // In this workload one group never purges. The oldest segment is removed only after this group's entries were
     // copied to a new one.
     cut_everywhere(8, 120, 3);
@@ -95,7 +95,7 @@ fn cut_everywhere(seed: u64, steps: u64, least_reclaimed: usize) {
 }
 
 #[test]
-fn torn_writes_keep_synced_batches() {
+fn synced_batches_survive_torn_writes() {
     for seed in 100..160 {
         let whole = FaultFs::new();
         assert!(workload(&whole, seed, 60).finished, "seed {seed}");

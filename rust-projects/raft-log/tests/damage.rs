@@ -286,7 +286,7 @@ fn missing_segment_of_a_raft_log_is_detected() {
 }
 
 #[test]
-fn damage_found_while_moving_entries_to_a_segment_is_an_error() {
+fn moving_damaged_entries_to_a_new_segment_fails() {
     let disk = FaultFs::new();
     let mut log = open(&disk).unwrap().0;
     log.append(&[(9, entries(1, 1..=3))]).unwrap();

@@ -3,7 +3,7 @@
 use raft_sim::lab::{Lab, expect, on_seeds};
 
 #[test]
-fn leader_is_elected_and_stays_while_no_server_fails() {
+fn elected_leader_stays_the_same_while_no_server_fails() {
     on_seeds(|seed| {
         let mut lab = Lab::new(3, seed)?;
         let leader = lab.leader()?;

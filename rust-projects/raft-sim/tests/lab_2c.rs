@@ -125,7 +125,7 @@ fn figure_8(seed: u64, rounds: u32) -> Stepped<(Lab, u64)> {
 }
 
 #[test]
-fn leader_crashes_of_figure_8_lose_no_committed_entry() {
+fn committed_entries_survive_the_leader_crashes_of_figure_8() {
     on_seeds(|seed| {
         let (lab, taken) = figure_8(seed, 1000)?;
         let lab = lab.end()?;
@@ -153,7 +153,7 @@ fn commands_are_committed_on_an_unreliable_network() {
 }
 
 #[test]
-fn leader_changes_with_message_loss_lose_no_committed_entry() {
+fn committed_entries_survive_leader_changes_and_message_loss() {
     on_seeds(|seed| {
         let mut lab = Lab::new(5, seed)?;
         lab.cluster.network = Network::unreliable();

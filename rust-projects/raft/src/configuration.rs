@@ -260,7 +260,7 @@ mod tests {
         }
 
         #[test]
-        fn vote_result_is_final_once_missing_votes_cannot_change_it(
+        fn election_is_decided_when_the_remaining_votes_do_not_matter(
             (_, configuration) in change(),
             answers in prop::collection::btree_map(0..NodeId::from(SERVERS), any::<bool>(), 0..=SERVERS as usize),
         ) {

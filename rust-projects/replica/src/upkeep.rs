@@ -211,7 +211,7 @@ mod tests {
     /// A log entry that compares the replicas' hashes refers to an earlier entry of the same kind. A new leader may not know the latest of these
     /// entries, and then refers to the same entry as the former leader. This must not count as a difference.
     #[test]
-    fn repeated_state_hash_check_reports_no_false_mismatch() {
+    fn same_state_hash_can_be_checked_twice() {
         let mut machine = machine();
         assert!(check(&mut machine, 1, 0, 0));
         let (at, noted) = machine.noted();

@@ -305,7 +305,7 @@ fn leadership_is_transferred_to_the_chosen_or_best_voter() {
 }
 
 #[test]
-fn stopping_leader_hands_over_within_an_election_timeout() {
+fn leader_transfers_leadership_quickly_when_it_is_stopped() {
     let mut cluster = founded_by(3);
     let leader = cluster.leader();
     cluster.step(leader, Event::Stop);

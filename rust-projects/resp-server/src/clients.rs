@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_the_largest_connection_is_closed() {
+    async fn only_the_connection_that_uses_most_memory_is_closed() {
         let (clients, all) = four_clients();
         all[1].set_memory(Memory::Requests, 4 * MIB);
         all[2].set_memory(Memory::Replies, 3 * MIB);
@@ -264,7 +264,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn reply_for_an_ended_connection_is_not_counted() {
+    async fn reply_to_a_closed_connection_uses_no_memory_budget() {
         let (clients, all) = four_clients();
         clients.remove(&all[1]);
         all[1].set_memory(Memory::Replies, 20 * MIB);

@@ -396,7 +396,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn read_size_adapts_to_the_received_bytes_within_bounds() {
+    fn read_buffer_grows_and_shrinks_with_the_received_data() {
         let mut size = ReadSize(IDLE_BUFFER_BYTES);
         for _ in 0..10 {
             let filled = size.0;

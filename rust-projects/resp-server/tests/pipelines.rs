@@ -70,7 +70,7 @@ fn connect(addr: SocketAddr) -> TcpStream {
 }
 
 #[test]
-fn large_requests_are_received_before_replies_are_read() {
+fn client_can_send_large_requests_before_it_reads_any_reply() {
     const REQUESTS: usize = 6;
     let (addr, _) = start(10);
     let mut client = connect(addr);

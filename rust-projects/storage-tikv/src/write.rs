@@ -127,8 +127,8 @@ async fn verify(
     }
 }
 
-/// Finds out whether a transaction was committed, after a conflict that followed an attempt with an unknown outcome.
-/// `cause` is the error of that attempt.
+/// Finds out whether a transaction was committed. Called when a commit had an unknown outcome, and its retry then
+/// failed with a conflict. `cause` is the error of the first attempt.
 async fn look_back(session: &Session, marker: &[u8], start: u64, cause: &str) -> Result<Outcome> {
     let before = Timestamp::from_version(start.saturating_sub(1));
     let unknown = |error: Error| session.undetermined(error.to_string());

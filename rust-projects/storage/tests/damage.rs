@@ -297,7 +297,7 @@ fn flipped_bit_loses_exactly_one_batch() {
 }
 
 #[test]
-fn repair_plan_matches_the_repair_and_changes_nothing() {
+fn dry_run_predicts_the_repair_and_changes_nothing() {
     let fs = sample(false);
     let path = segments(&fs).remove(0);
     fs.flip_bit(&path, 70, 3);
@@ -438,7 +438,7 @@ fn wrong_hint_file_with_a_valid_checksum_is_removed() {
 }
 
 #[test]
-fn repair_cuts_off_the_same_torn_tail_as_opening_the_store() {
+fn repairing_and_opening_a_store_remove_the_same_torn_tail() {
     let fs = sample(false);
     let path = tail(&fs);
     let len = fs.read(&path).unwrap().len() as u64;

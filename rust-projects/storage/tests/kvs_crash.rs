@@ -206,7 +206,7 @@ fn power_loss_without_syncs_leaves_an_earlier_state() {
 }
 
 #[test]
-fn torn_writes_keep_acknowledged_batches() {
+fn acknowledged_batches_survive_torn_writes() {
     for seed in 100..140 {
         let whole = FaultFs::new();
         assert!(workload(&whole, seed, 40, SyncPolicy::Always).finished);

@@ -89,7 +89,7 @@ const OPEN_THIS: &str = "KEYPROOF_TEST_OPEN_THIS";
 
 /// Runs in its own process, whose allocator holds no free memory from other tests.
 #[test]
-fn open_store_takes_at_most_96_bytes_per_key() {
+fn store_needs_at_most_96_bytes_of_memory_per_key() {
     const KEYS: u64 = 300_000;
     let options = || Options {
         background: false,
@@ -113,7 +113,7 @@ fn open_store_takes_at_most_96_bytes_per_key() {
     let engine = LogEngine::open(dir.path(), options()).unwrap();
     fill(&engine, KEYS, b"value");
     engine.close().unwrap();
-    let name = "open_store_takes_at_most_96_bytes_per_key";
+    let name = "store_needs_at_most_96_bytes_of_memory_per_key";
     let child = Command::new(std::env::current_exe().unwrap())
         .args(["--exact", name])
         .env(OPEN_THIS, dir.path())

@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn open_quote_or_quote_followed_by_a_letter_is_refused() {
+    fn inline_request_with_malformed_quotes_is_refused() {
         let table: [&'static [u8]; 8] = [
             b"\"",
             b"'",

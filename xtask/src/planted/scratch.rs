@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn run_in_which_no_test_was_executed_is_detected() {
+    fn output_without_any_executed_test_is_detected() {
         assert!(ran_nothing("\nrunning 0 tests\n\ntest result: ok."));
         assert!(!ran_nothing("\nrunning 10 tests\n"));
     }

@@ -62,7 +62,7 @@ fn appended_leaves_are_stored_only_when_the_batch_is_written() {
 }
 
 #[test]
-fn position_of_a_repeated_leaf_is_the_first_one() {
+fn lookup_of_a_repeated_leaf_returns_its_first_position() {
     let engine = MemoryEngine::new();
     append(&engine, &[7, 8, 7].map(Fr::from));
     append(&engine, &[7, 9].map(Fr::from));

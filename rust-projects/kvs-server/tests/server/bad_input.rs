@@ -191,7 +191,7 @@ fn watched_keys_count_towards_the_memory_budget() {
 }
 
 #[test]
-fn short_ranges_do_not_keep_whole_values_in_memory() {
+fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
     let mut raw = server.raw();

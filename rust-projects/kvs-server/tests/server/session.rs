@@ -209,7 +209,7 @@ fn commands_are_refused_before_authentication() {
 }
 
 #[test]
-fn info_and_config_answer_the_requests_of_common_clients() {
+fn server_answers_the_info_and_config_commands_of_clients() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
     let mut db = server.connect();

@@ -145,7 +145,7 @@ fn a_follower_refuses_a_command_and_names_the_leader() {
 
 /// Figure 2, persistent state: "currentTerm, votedFor, log[]" survive a crash. So a restarted server does not vote a second time in the same term.
 #[test]
-fn term_vote_and_log_survive_a_crash() {
+fn server_remembers_its_term_its_vote_and_its_log_after_a_crash() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     cluster.propose_and_settle(1, "a");
     let before = (cluster.core(2).hard_state(), cluster.terms(2));

@@ -137,7 +137,7 @@ fn reply_and_changes_of_a_command_are_limited_separately() {
 }
 
 #[test]
-fn apply_returns_early_after_an_entry_that_reads_much_data() {
+fn batch_of_entries_ends_after_an_entry_that_reads_much_data() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
     let entries = [2, 3].map(|index| entry(index, 1, &["EXPIRE large 9 XX"]));
@@ -167,7 +167,7 @@ fn single_read_command_that_reads_too_much_is_refused() {
 
 /// The test uses the command SCAN, because a server that executes it stores a cursor. A later SCAN shows whether the cursor exists.
 #[test]
-fn logged_reads_run_only_on_the_server_that_answers_the_client() {
+fn only_the_answering_server_executes_reads_in_a_log_entry() {
     let commands = ["SET a 1", "SET b 1", "SCAN 0 COUNT 1"];
     let goes_on = |node| {
         let mut machine = machine();

@@ -516,7 +516,7 @@ mod tests {
     }
 
     #[test]
-    fn read_by_location_verifies_the_key_and_the_checksum() {
+    fn reading_at_a_location_verifies_the_key_and_the_checksum() {
         let (fs, _) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(1 << 20));
         let place = |(version, value): &(Version, Vec<u8>)| ValueLocation {
@@ -549,7 +549,7 @@ mod tests {
     }
 
     #[test]
-    fn concurrent_cache_misses_keep_one_copy_per_block() {
+    fn block_is_cached_once_if_several_threads_load_it() {
         let (fs, _) = disk();
         let (segment, cache) = (segment(&fs, 1), Cache::new(5 * COST));
         let values = spread(&segment, 12);

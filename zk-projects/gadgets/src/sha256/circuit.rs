@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn parity_majority_and_choose_gadgets_are_fully_constrained() {
+    fn bitwise_gadgets_of_sha256_are_fully_constrained() {
         assert_eq!(table(parity), [0, 1, 1, 0, 1, 0, 0, 1]);
         assert_eq!(table(majority), [0, 0, 0, 1, 0, 1, 1, 1]);
         // The constraint of `choose` is `a * (b - c) = y`. It determines y even if b and c are equal: then y is 0.

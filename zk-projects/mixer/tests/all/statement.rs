@@ -58,7 +58,7 @@ fn hash_of_the_withdrawal_call_depends_on_every_argument() {
 /// The circuit must refuse an inner node used as a leaf, an empty leaf used as a commitment, and a commitment used as a nullifier hash (bug
 /// Z15 in docs/security.md).
 #[test]
-fn inner_nodes_commitments_and_nullifiers_cannot_be_swapped() {
+fn hash_of_one_kind_is_not_accepted_as_a_hash_of_another_kind() {
     let note = Note::random(1, [1; 20], &mut StdRng::seed_from_u64(1));
     let mut tree = Tree::new(TREE);
     tree.append(&[note.commitment(), Fr::from(5)]).unwrap();

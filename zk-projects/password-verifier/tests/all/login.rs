@@ -124,7 +124,7 @@ fn login_proof_is_accepted_once_and_only_for_its_challenge() {
 }
 
 #[test]
-fn commitment_depends_on_password_key_file_and_service() {
+fn commitment_depends_on_the_password_the_key_file_and_service() {
     let random = &mut StdRng::seed_from_u64(2);
     let key = KeyFile::random(random);
     let registration =

@@ -106,7 +106,7 @@ fn key_with_the_identity_as_an_input_point_is_refused() {
 
 /// The setup adds a row for each input. Without this row, an unused input could have any value (bug class Z11 in `docs/security.md`).
 #[test]
-fn key_without_rows_for_its_public_inputs_cannot_prove() {
+fn prover_refuses_a_key_without_rows_for_its_public_inputs() {
     let changes: [fn(&mut Vec<Coefficient>); 5] = [
         |terms| terms.truncate(terms.len() - 1),
         Vec::clear,
@@ -134,7 +134,7 @@ fn key_with_a_secret_equal_to_one_is_refused() {
 }
 
 #[test]
-fn key_with_different_secrets_in_g1_and_g2_cannot_prove() {
+fn prover_refuses_a_key_with_different_secrets_in_g1_and_g2() {
     let twice = |point: G1Affine| (point * Fr::from(2)).into_affine();
     cannot_prove(&KeyError::Differs(Delta), |key| {
         key.delta_g1 = twice(key.delta_g1);
@@ -146,7 +146,7 @@ fn key_with_different_secrets_in_g1_and_g2_cannot_prove() {
 }
 
 #[test]
-fn key_without_its_last_contribution_cannot_prove() {
+fn prover_refuses_a_key_without_its_last_contribution() {
     cannot_prove(&KeyError::NoContribution, |key| {
         key.ceremony.contributions.clear();
     });
@@ -179,7 +179,7 @@ fn key_with_invalid_points_is_refused() {
 }
 
 #[test]
-fn key_with_inconsistent_lengths_cannot_prove() {
+fn prover_refuses_a_key_with_inconsistent_lengths() {
     let length = |list, expected| ShapeError::Length {
         list,
         found: expected - 1,

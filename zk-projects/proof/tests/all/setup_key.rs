@@ -58,7 +58,7 @@ impl Multiplier {
 }
 
 #[test]
-fn snarkjs_keys_need_a_contribution_to_be_accepted() {
+fn snarkjs_key_is_accepted_only_after_a_contribution() {
     let multiplier = Multiplier::new();
     assert_eq!(multiplier.verify(&multiplier.key), Ok(()));
     let contributed = zkey::read(&golden("multiplier", "contributed.zkey")).unwrap();

@@ -133,7 +133,7 @@ fn watch_detects_only_changes_made_after_the_watch_command() {
 }
 
 #[test]
-fn full_disk_fails_only_the_set_commands_of_a_pipeline() {
+fn on_a_full_disk_only_the_set_commands_of_a_pipeline_fail() {
     let server = TestServer::start(SyncPolicy::Never);
     let mut client = server.client();
     let value = "x".repeat(1000);

@@ -33,7 +33,7 @@ fn is_sync(operation: &Operation) -> bool {
 }
 
 #[test]
-fn writes_across_pages_and_holes_are_read_back() {
+fn file_supports_holes_and_writes_that_span_several_pages() {
     let fs = FaultFs::new();
     let file = fs.create(&path("a")).unwrap();
     let data: Vec<u8> = (0..10_000).map(|at| at as u8).collect();
@@ -237,7 +237,7 @@ fn same_seed_gives_the_same_disk_after_a_crash() {
 }
 
 #[test]
-fn requested_fault_fails_only_the_matching_operations() {
+fn injected_fault_affects_only_the_matching_operations() {
     let (fs, file) = with_file(1);
     fs.fail_nth(2, Fault::Io, is_write);
     file.write_all_at(b"x", 0).unwrap();

@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn one_random_sum_misses_invalid_points_at_the_expected_rate() {
+    fn single_round_of_the_check_has_the_expected_error_rate() {
         let mut random = ark_std::test_rng();
         let small = of_small_order();
         let points = vec![small; 2];

@@ -77,12 +77,12 @@ fn all_agree(backend: Backend) {
 }
 
 #[test]
-fn multiples_sums_and_differences_match_ark_bn254() {
+fn point_arithmetic_matches_arkworks() {
     all_agree(Backend::Portable);
 }
 
 #[test]
-fn avx512_multiples_sums_and_differences_match_ark_bn254() {
+fn avx512_point_arithmetic_matches_arkworks() {
     if Backend::best() == Backend::Portable {
         // Write to standard error directly: the test runner hides the captured output of tests that pass.
         let line = b"SKIPPED: this processor has no AVX-512 IFMA: products of points\n";

@@ -32,7 +32,7 @@ fn selector_without_a_bit_constraint_is_reported() {
 }
 
 #[test]
-fn non_boolean_one_hot_selector_is_found() {
+fn audit_reports_a_onehot_selector_that_is_not_boolean() {
     let mut circuit = Circuit::new(&[], &[1, 0, 30, 40]);
     circuit.assert(plus(&wire(1), &wire(2)), one(), one());
     circuit.product(&wire(1), &wire(3));

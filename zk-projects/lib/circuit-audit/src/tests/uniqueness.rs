@@ -56,7 +56,7 @@ fn quotient_of_zero_by_zero_is_not_unique() {
 }
 
 #[test]
-fn correct_is_zero_gadget_passes_the_audit() {
+fn audit_accepts_a_correct_iszero_gadget() {
     for value in [0, 9] {
         let mut circuit = Circuit::new(&[value], &[]);
         let (inverse, out) = circuit.is_zero(&wire(1));
@@ -68,7 +68,7 @@ fn correct_is_zero_gadget_passes_the_audit() {
 }
 
 #[test]
-fn is_zero_gadget_without_its_second_constraint_is_reported() {
+fn audit_reports_an_iszero_gadget_that_lacks_a_constraint() {
     let mut circuit = Circuit::new(&[9], &[]);
     let (inverse, out) = circuit.is_zero(&wire(1));
     assert_eq!(free(&circuit.without(1).audit()), [inverse, out]);
@@ -85,7 +85,7 @@ fn unconstrained_inverse_that_is_used_elsewhere_is_reported() {
 }
 
 #[test]
-fn one_hot_selectors_are_unique_for_an_index() {
+fn index_determines_all_onehot_selectors() {
     let mut circuit = Circuit::new(&[2], &[10, 11, 12]);
     let set: Vec<u32> = (0..3)
         .map(|i| circuit.bit(Fr::from(u8::from(i == 2))))
@@ -117,7 +117,7 @@ fn square_root_is_not_unique() {
 }
 
 #[test]
-fn finding_explains_the_limits_of_the_analysis() {
+fn audit_report_explains_the_limits_of_the_analysis() {
     let mut circuit = Circuit::new(&[0], &[]);
     let root = circuit.hint(Fr::zero());
     circuit.assert(wire(root), wire(root), wire(1));
@@ -205,7 +205,7 @@ fn circuit_judged_unique_has_only_one_witness_per_input() {
 }
 
 #[test]
-fn one_hot_decoder_output_is_unique_for_an_index() {
+fn index_determines_the_output_of_a_onehot_decoder() {
     let mut circuit = Circuit::new(&[1], &[]);
     let out: Vec<u32> = (0..3)
         .map(|i| circuit.hint(Fr::from(u8::from(i == 1))))

@@ -259,7 +259,7 @@ mod tests {
 
     /// An incomplete hash would allow forged or copied contributions (bug class Z13 in `docs/security.md`).
     #[test]
-    fn proof_of_knowledge_point_depends_on_all_its_inputs() {
+    fn point_for_the_proof_of_knowledge_depends_on_all_inputs() {
         let [one, two] = [1, 2].map(|seed| random::point_g1(&mut ChaCha20Rng::seed_from_u64(seed)));
         let points = [
             proof_point(0, &[0; 64], one, two),

@@ -66,7 +66,7 @@ fn wrong_power_of_tau_is_refused_despite_valid_hashes() {
 }
 
 #[test]
-fn first_powers_must_match_the_last_contribution() {
+fn first_points_of_a_ptau_file_must_match_its_last_contribution() {
     for (list, index) in [
         (List::TauG1, 0),
         (List::TauG1, 1),
