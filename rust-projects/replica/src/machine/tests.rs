@@ -138,7 +138,7 @@ fn reply_and_changes_of_a_command_are_limited_separately() {
 }
 
 #[test]
-fn apply_returns_early_after_an_entry_that_reads_much_data() {
+fn batch_of_entries_ends_after_an_entry_that_reads_much_data() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
     let entries = [2, 3].map(|index| entry(index, 1, &["EXPIRE large 9 XX"]));

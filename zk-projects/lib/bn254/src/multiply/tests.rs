@@ -6,7 +6,7 @@ use rand_chacha::ChaCha20Rng;
 
 use super::*;
 
-/// Returns zero, one, small and large numbers, numbers near powers of two, and the negatives of all of them.
+/// Returns zero, one, small and large scalars, scalars near powers of two, and the negatives of all of them.
 fn numbers(random: &mut impl Rng) -> Vec<Fr> {
     let mut numbers: Vec<Fr> = (0..20_u64).map(Fr::from).collect();
     numbers.extend((0..64).map(|shift| Fr::from(u64::MAX >> shift)));
@@ -77,12 +77,12 @@ fn all_agree(backend: Backend) {
 }
 
 #[test]
-fn multiples_sums_and_differences_match_ark_bn254() {
+fn point_arithmetic_matches_arkworks() {
     all_agree(Backend::Portable);
 }
 
 #[test]
-fn avx512_multiples_sums_and_differences_match_ark_bn254() {
+fn avx512_point_arithmetic_matches_arkworks() {
     if Backend::best() == Backend::Portable {
         // Write to standard error directly: the test runner hides the captured output of tests that pass.
         let line = b"SKIPPED: this processor has no AVX-512 IFMA: products of points\n";
