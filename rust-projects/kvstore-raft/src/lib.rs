@@ -21,7 +21,7 @@
 //! # Limits
 //!
 //! Without certificates, nodes connect to each other on loopback only. Clients on other machines need a password or a certificate, and
-//! operators need a token. WATCH is not supported.
+//! nodes and operators need a token. WATCH is not supported.
 //!
 //! # How it works
 //!
@@ -46,7 +46,7 @@ mod services;
 
 pub use base::access::{Access, AccessError};
 pub use base::admin_client::{AdminError, Operator};
-pub use base::config::{Api, Config};
+pub use base::config::{Api, Config, cluster_name};
 pub use base::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles};
 pub use base::token::{Token, TokenError};
 pub use bootstrap::BootstrapError;

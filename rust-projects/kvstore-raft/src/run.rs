@@ -6,24 +6,26 @@ use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
+use commands::Version;
 use raft::NodeId;
 use replica::{Settings, Stop};
-use storage::file::{FileSystem, RealFs};
 use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
-use crate::base::access::AccessError;
+use crate::base::access::{AccessError, Guard};
 use crate::base::admin_client::AdminError;
-use crate::base::config::Config;
-use crate::base::http_listener;
-use crate::base::tls::{AddressError, Credentials, is_local};
+use crate::base::authentication::Authenticator;
+use crate::base::config::{CommonSettings, Config};
+use crate::base::handshake::LogRateLimiter;
+use crate::base::http_listener::Gate;
+use crate::base::tls::{AddressError, is_local};
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::join::{bootstrap_or_join, member};
 use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
-use crate::data_dir::identity::Identity;
+use crate::data_dir::identity::{Claim, Identity};
 use crate::data_dir::open::{open, open_states};
 use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::peers::{Peers, Service};
@@ -35,6 +37,8 @@ use crate::services::{http, redis, tikv};
 /// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the first packet of a connection, and the
 /// client tries again only after a second.
 const BACKLOG: u32 = 4096;
+/// Memory for the requests and replies of the metrics port.
+const MONITORING_MEMORY_BYTES: usize = 8 << 20;
 
 /// The reason why a node does not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -114,68 +118,61 @@ impl RunError {
 ///
 /// # Errors
 /// [`RunError`].
-pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), RunError> {
+pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(), RunError> {
     let mut stop = pin!(stop);
     let guard = config.access.guard(config.addr, config.peer_addr)?;
-    for address in config.peers().values().chain(&config.join) {
-        guard
-            .credentials
-            .endpoint(address)
-            .map_err(AccessError::from)?;
-    }
+    let authenticator = authenticator(&config, &guard)?;
     let connections = MaxConnections::allowed()?;
-    let listener = listen(config.addr)?;
-    let peer_listener = listen(config.peer_addr)?;
+    let listener = listen(&mut config.addr)?;
+    let peer_listener = listen(&mut config.peer_addr)?;
     let metrics_listener = match config.metrics_addr {
         Some(addr) if !is_local(addr.ip()) && !config.metrics_public => {
             return Err(RunError::MetricsNotLoopback(addr));
         }
-        Some(addr) => Some(listen(addr)?),
+        Some(mut addr) => Some(listen(&mut addr)?),
         None => None,
     };
-    let dir = &config.data_dir;
-    RealFs.create_dir_all(dir).map_err(DataDirError::from)?;
-    let _lock = RealFs.lock_dir(dir).map_err(DataDirError::from)?;
-    let identity = Identity::claim(&config)?;
-    let given = config.token_file.as_deref().map(Token::read).transpose()?;
-    let shared = view(&config, &identity, given.as_ref(), &guard.credentials);
+    let (claim, identity) = Claim::new(&config)?;
+    let shared = view(&config, &identity, &authenticator);
     let (inbox, incoming) = NodeHandle::new();
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();
     let states = Arc::new(OnceLock::new());
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
     let pages = http::pages(inbox.clone(), config.election_timeout);
-    services.spawn(serve_peers(
-        peer_listener,
-        connections.peers,
-        peer,
-        pages.clone(),
-    ));
+    // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
+    let memory = (config.max_client_memory_mib as usize).saturating_mul(1 << 20);
+    let (peer_memory, memory) = (memory / 4, memory - memory / 4);
+    let gate = peer_gate(peer, pages.clone(), &guard, connections.peers, peer_memory);
+    services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
-        services.spawn(http_listener::serve(
-            listener,
-            connections.monitoring,
-            None,
-            pages,
-        ));
+        services.spawn(metrics_gate(pages, &inbox, connections.monitoring).serve(listener));
     }
     tracing::info!(id = config.id, addr = %config.addr, peer_addr = %config.peer_addr, "listening");
-    let (identity, token) = tokio::select! {
-        () = &mut stop => return Ok(()),
-        member = bootstrap_or_join(&config, identity, given, &guard.credentials) => member?,
+    let member = tokio::select! {
+            () = &mut stop => return Ok(()),
+            member = bootstrap_or_join(&config, identity, &authenticator) => member,
     };
+    if member.as_ref().is_err_and(BootstrapError::is_refused_join) {
+        claim.undo();
+    }
+    let (identity, token) = member?;
     shared.settle(&identity, &token);
-    let node = start(&config, &identity, shared, inbox.clone(), incoming, &states)?;
+    let node = start(
+        &config,
+        &identity,
+        shared.clone(),
+        inbox.clone(),
+        incoming,
+        &states,
+    )?;
     let thread = node
         .spawn()
         .map_err(|error| RunError::Service(error.to_string()))?;
     let mut ended = tokio::task::spawn_blocking(move || thread.join());
-    let memory = (config.max_client_memory_mib as usize).saturating_mul(1 << 20);
     let clients = redis::serve(listener, inbox.clone(), guard, connections.clients, memory);
-    services.spawn(async {
-        clients.await;
-        Ok(())
-    });
+    services.spawn(clients);
+    services.spawn(require_proofs_after_upgrade(shared, config.data_dir));
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
         () = stop => None,
@@ -191,31 +188,67 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
     }
 }
 
-fn view(
-    config: &Config,
-    identity: &Identity,
-    given: Option<&Token>,
-    credentials: &Credentials,
-) -> Shared {
+/// Checks the addresses of other nodes, and reads the tokens that the options name.
+fn authenticator(config: &Config, guard: &Guard) -> Result<Authenticator, RunError> {
+    for address in config.peers().values().chain(&config.join) {
+        guard
+            .credentials
+            .endpoint(address)
+            .map_err(AccessError::from)?;
+    }
+    let authenticator = Authenticator::new(guard.credentials.clone());
+    if let Some(file) = &config.token_file {
+        let previous = config
+            .access
+            .previous_token_file
+            .as_deref()
+            .map(Token::read);
+        authenticator.set_token(Token::read(file)?, previous.transpose()?);
+    }
+    Ok(authenticator)
+}
+
+/// Refuses messages without a proof of the token as soon as the cluster has no member of release 0.1. Never completes.
+async fn require_proofs_after_upgrade(shared: Shared, dir: std::path::PathBuf) {
+    let mut identity = shared.look().identity.clone();
+    if identity.allows_old_nodes {
+        tracing::warn!(
+            "until all nodes are upgraded, this node accepts messages from nodes that do not prove that they know the token"
+        );
+        shared
+            .until(|view| view.standing.version >= Version::V0_2)
+            .await;
+        shared.look().authenticator.allow_old_nodes(false);
+        // Store the change: after a crash, the state machine may begin at the old version again.
+        identity.allows_old_nodes = false;
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || identity.write(&dir)).await {
+            tracing::warn!(%error, "cannot record the upgrade in the data directory; the node tries again at its next start");
+        }
+    }
+    std::future::pending().await
+}
+
+fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> Shared {
+    authenticator.allow_old_nodes(identity.allows_old_nodes);
     Shared::new(ClusterState {
         identity: identity.clone(),
         cluster: identity.cluster_text(),
         founders: config.peers().into_keys().chain([config.id]).collect(),
-        given: given.cloned(),
-        credentials: credentials.clone(),
+        authenticator: authenticator.clone(),
+        settings: CommonSettings::of(config),
         api: config.api,
         ..ClusterState::default()
     })
 }
 
-/// Serves other nodes, operators, TiKV's clients and the HTTP pages on one port.
-async fn serve_peers(
-    listener: TcpListener,
-    max_connections: usize,
+/// Returns the server of the peer port: for other nodes, operators, TiKV's clients and the HTTP pages.
+fn peer_gate(
     peer: Service,
     pages: axum::Router,
-) -> Result<(), String> {
-    let acceptor = peer.shared.look().credentials.acceptor();
+    guard: &Guard,
+    max_connections: usize,
+    max_memory_bytes: usize,
+) -> Gate {
     let admin = AdminService {
         shared: peer.shared.clone(),
         inbox: peer.inbox.clone(),
@@ -223,8 +256,28 @@ async fn serve_peers(
     let (shared, inbox) = (peer.shared.clone(), peer.inbox.clone());
     let routes = Routes::new(peer.server()).add_service(admin.server());
     let routes = tikv::add_services(routes, &shared, &inbox);
-    let routes = routes.into_axum_router().merge(pages);
-    http_listener::serve(listener, max_connections, acceptor, routes).await
+    Gate {
+        routes: routes.into_axum_router().merge(pages),
+        authenticator: shared.look().authenticator.clone(),
+        blocks_tikv: guard.blocks_tikv,
+        max_connections,
+        max_memory_bytes,
+        metrics: Arc::clone(inbox.metrics()),
+        lines: LogRateLimiter::default(),
+    }
+}
+
+/// Returns the server of `--metrics-addr`.
+fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize) -> Gate {
+    Gate {
+        routes,
+        authenticator: Authenticator::default(),
+        blocks_tikv: false,
+        max_connections,
+        max_memory_bytes: MONITORING_MEMORY_BYTES,
+        metrics: Arc::clone(inbox.metrics()),
+        lines: LogRateLimiter::default(),
+    }
 }
 
 /// Opens the log and the state machine, and returns a node that is ready to run.
@@ -249,7 +302,8 @@ fn start(
         inbox.clone(),
         &identity.places,
         &config.peers(),
-        shared.look().credentials.clone(),
+        shared.look().authenticator.clone(),
+        CommonSettings::of(config),
     );
     let peers = peers.map_err(RunError::PeerAddress)?;
     Ok(Node::new(
@@ -269,11 +323,18 @@ fn ended_with(joined: Joined, node: NodeId) -> Result<(), RunError> {
     }
 }
 
-/// Listens on `addr`. Must be called within a runtime.
-fn listen(addr: SocketAddr) -> Result<TcpListener, RunError> {
-    resp_server::bind(addr)
+/// Listens on `addr`, and replaces port 0 by the port that the operating system has chosen. Must be called within a runtime.
+fn listen(addr: &mut SocketAddr) -> Result<TcpListener, RunError> {
+    resp_server::bind(*addr)
         .and_then(|socket| socket.listen(BACKLOG))
-        .map_err(|source| RunError::Listen { addr, source })
+        .and_then(|listener| {
+            *addr = listener.local_addr()?;
+            Ok(listener)
+        })
+        .map_err(|source| RunError::Listen {
+            addr: *addr,
+            source,
+        })
 }
 
 /// Maximum numbers of simultaneous connections, including those that have not sent anything yet.
@@ -333,7 +394,7 @@ mod tests {
 
     #[tokio::test]
     async fn backlog_holds_300_simultaneous_connections() {
-        let listener = listen("127.0.0.1:0".parse().unwrap()).unwrap();
+        let listener = listen(&mut "127.0.0.1:0".parse().unwrap()).unwrap();
         let addr = listener.local_addr().unwrap();
         let patience = Duration::from_millis(900);
         let burst: Vec<_> = (0..300)

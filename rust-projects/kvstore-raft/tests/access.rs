@@ -1,15 +1,25 @@
-//! Protection of a node's client port: passwords, and addresses that other machines can reach.
+//! Protection of a node's ports: passwords, the token, web pages, and addresses that other machines can reach.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod support;
 
 use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
+use kvstore_raft::{Credentials, Operator, Token};
+use proto::admin::admin_client::AdminClient;
+use proto::peer::peer_client::PeerClient;
+use proto::tikv::pdpb::{GetMembersRequest, pd_client::PdClient};
 use support::place;
-use test_support::{Place, Process, call, connect, is_installed, private_file, skip, until};
+use test_support::{
+    Place, Process, call, connect, http_get, is_installed, private_file, skip, until,
+};
+use tonic::Code;
+use tonic::transport::{Channel, Endpoint};
 use wire::Reply;
 
 const MISUSE: Option<i32> = Some(2);
@@ -147,4 +157,150 @@ fn public_address_without_password_or_tls_is_refused() {
     let (code, said) = place.refusal_on([local, beyond], &password);
     assert_eq!(code, MISUSE, "{said}");
     assert!(said.contains("--peer-addr"), "{said}");
+}
+
+/// Returns a connection to the peer port of node 1 that has no proof of the token.
+fn stranger(place: &Place) -> Channel {
+    until("the node belongs to a cluster", || {
+        http_get(&place.peer_addr(1), "/healthz")
+            .ok()
+            .filter(|(status, _)| *status == 200)
+    });
+    Endpoint::from_shared(format!("http://{}", place.peer_addr(1)))
+        .unwrap()
+        .connect_lazy()
+}
+
+async fn assert_proof_is_required(place: &Place) {
+    let mut peer = PeerClient::new(stranger(place));
+    let refused = peer.messages(tokio_stream::empty()).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unauthenticated);
+    let refused = peer.snapshot(tokio_stream::empty()).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unauthenticated);
+    let mut admin = AdminClient::new(stranger(place));
+    let refused = admin
+        .backup(proto::admin::BackupRequest {})
+        .await
+        .unwrap_err();
+    assert_eq!(refused.code(), Code::Unauthenticated);
+}
+
+#[tokio::test]
+async fn peer_messages_need_a_proof_of_the_token() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    assert_proof_is_required(&place).await;
+    let (_, page) = http_get(&place.peer_addr(1), "/metrics").unwrap();
+    assert!(page.contains("\nkvs_token_failures_total 3\n"), "{page}");
+}
+
+#[tokio::test]
+async fn upgraded_cluster_requires_proofs() {
+    let place = place(1, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["SET", "a", "1"]);
+    node.kill();
+    let file = place.data_dir(1).join("NODE");
+    let upgraded = fs::read_to_string(&file).unwrap();
+    private_file(
+        &file,
+        &upgraded.replace("keyproof-node 2", "keyproof-node 1"),
+    );
+    let _node = place.start(1);
+    until("the node has recorded the upgrade", || {
+        fs::read_to_string(&file)
+            .ok()
+            .filter(|text| *text == upgraded)
+    });
+    assert_proof_is_required(&place).await;
+}
+
+#[tokio::test]
+async fn token_is_not_sent_to_a_program_that_acts_as_an_old_node() {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let program = std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        stream
+            .write_all(b"HTTP/1.1 400 Bad Request\r\n\r\n")
+            .unwrap();
+        stream
+    });
+    let file = tempfile::NamedTempFile::new().unwrap();
+    fs::write(&file, "token").unwrap();
+    let operator = Operator::new(addr, Token::read(file.path()).ok(), Credentials::default());
+    let said = operator.status().await.unwrap_err().to_string();
+    assert!(said.contains("add --allow-old-nodes"), "{said}");
+    program.join().unwrap();
+}
+
+#[test]
+fn token_can_be_changed_node_by_node() {
+    let place = place(2, 2);
+    let [old, new] = ["old", "new"].map(|token| {
+        let file = place.path().join(token);
+        private_file(&file, token);
+        format!("--token-file={}", file.display())
+    });
+    let mut nodes = [1, 2].map(|id| place.found_with(id, std::slice::from_ref(&old)));
+    place.ask(1, &["SET", "a", "1"]);
+    nodes[1].kill();
+    nodes[1] = place.found_with(2, &[new, old.replace("--token", "--previous-token")]);
+    place.ask(2, &["SET", "a", "2"]);
+}
+
+#[test]
+fn nodes_log_settings_that_differ() {
+    let place = place(2, 2);
+    let _nodes = [1, 2].map(|id| place.found_with(id, &[format!("--election-timeout-ms={id}00")]));
+    place.logs(
+        1,
+        r#"peer=2 option="--election-timeout-ms" here="100" there="200""#,
+    );
+}
+
+#[tokio::test]
+async fn tikv_clients_do_not_get_around_the_password() {
+    let (place, nodes) = guarded(1);
+    let ask = async || {
+        PdClient::new(stranger(&place))
+            .get_members(GetMembersRequest::default())
+            .await
+    };
+    let refused = ask().await.unwrap_err();
+    assert!(
+        refused.message().contains("--tikv-without-password"),
+        "{refused}"
+    );
+    drop(nodes);
+    let password = format!("--password-file={}/password", place.path().display());
+    let _node = place.start_with(1, &[password, "--tikv-without-password".to_owned()]);
+    ask().await.unwrap();
+}
+
+#[test]
+fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
+    let place = place(2, 1);
+    let _node = place.start_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);
+    place.ask(1, &["PING"]);
+    for (request, header, status) in [
+        ("GET /livez", "Sec-Fetch-Site: none", "200"),
+        ("GET /livez", "Host: [::1]:80", "200"),
+        ("GET /livez", "Sec-Fetch-Site: same-site", "403"),
+        ("GET /livez", "Origin: null", "403"),
+        ("GET /livez", "Host: localhost.example:80", "403"),
+        (
+            "POST /tikvpb.Tikv/RawPut",
+            "Content-Type: application/grpc",
+            "404",
+        ),
+    ] {
+        for addr in [place.peer_addr(1), place.peer_addr(2)] {
+            let mut stream = TcpStream::connect(addr).unwrap();
+            write!(stream, "{request} HTTP/1.1\r\n{header}\r\n\r\n").unwrap();
+            let mut reply = [0; "HTTP/1.1 200".len()];
+            stream.read_exact(&mut reply).unwrap();
+            assert!(reply.ends_with(status.as_bytes()), "{request}, {header}");
+        }
+    }
 }

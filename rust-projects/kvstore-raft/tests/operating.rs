@@ -239,6 +239,8 @@ fn joining_nodes_and_admin_commands_need_the_cluster_token() {
     fs::set_permissions(&wrong, fs::Permissions::from_mode(0o644)).unwrap();
     let mut careless = place.join(4, 1, &wrong, &[]);
     assert_eq!(careless.wait().unwrap().code(), Some(2));
+    assert!(!place.data_dir(4).exists(), "a failed join left files");
+    place.logs(1, "the token is wrong or missing");
 
     private_file(&wrong, "not-the-token\n");
     admin.token = Token::read(&wrong).unwrap();

@@ -88,18 +88,21 @@ fn peer_without_a_valid_certificate_is_refused_and_logged() {
     let pretender = other.issue(place.path(), "pretender");
     pretender.trust(&[&authority, &other]);
     let _pretender = place.join(5, 1, &token_file, &pretender.options());
-    place.logs(5, "If the cluster uses TLS");
+    place.logs(5, "rejected this certificate");
     place.logs(1, "invalid peer certificate");
     // This node does not use TLS.
     let _plain = place.join(6, 1, &token_file, &[]);
-    place.logs(1, "the node or client does not use TLS");
+    place.logs(1, "the node or client has no certificate");
 
     let trusted = credentials(&authority.issue(place.path(), "operator"));
     assert_eq!(status(&place, trusted.clone()).unwrap(), 1);
     let untrusted = status(&place, credentials(&pretender)).unwrap_err();
-    assert!(matches!(untrusted, AdminError::Cut { .. }), "{untrusted}");
+    assert!(
+        matches!(untrusted, AdminError::Untrusted { .. }),
+        "{untrusted}"
+    );
     let plain = status(&place, Credentials::default()).unwrap_err();
-    assert!(matches!(plain, AdminError::Cut { .. }), "{plain}");
+    assert!(matches!(plain, AdminError::Untrusted { .. }), "{plain}");
     assert!(plain.to_string().contains("--tls-cert"), "{plain}");
     // None of the three refused nodes has become a member, and the cluster still works.
     let operator = Operator::new(place.peer_addr(1), Some(token(&place)), trusted);

@@ -25,6 +25,7 @@ mod clients;
 mod connection;
 mod log_limit;
 mod open_files;
+mod web_page;
 
 use std::future::Future;
 use std::io;
@@ -42,6 +43,7 @@ use tokio::time;
 pub use clients::{Client, Memory};
 pub use connection::Requests;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
+pub use web_page::{WEB_PAGE_REFUSAL, is_from_web_page};
 
 use clients::Clients;
 use connection::Connection;

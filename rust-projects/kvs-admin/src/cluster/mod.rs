@@ -65,6 +65,9 @@ pub(crate) struct Target {
     /// File with the cluster's token: the file TOKEN in any node's data directory, or a copy
     #[arg(long)]
     token_file: Option<PathBuf>,
+    /// Send the token itself, as nodes of release 0.1 require. Any program that listens on a node's address learns the token
+    #[arg(long)]
+    allow_old_nodes: bool,
     #[command(flatten)]
     tls: TlsFiles,
 }
@@ -153,7 +156,8 @@ impl Target {
     fn operator(&self) -> Result<Operator, Failure> {
         let token = self.token_file.as_deref().map(Token::read).transpose()?;
         let credentials = self.tls.read()?;
-        Ok(Operator::new(self.addr.clone(), token, credentials))
+        Ok(Operator::new(self.addr.clone(), token, credentials)
+            .allow_old_nodes(self.allow_old_nodes))
     }
 }
 

@@ -13,9 +13,18 @@ use super::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles, 
 /// Password and certificate files that protect a node. Without them it listens on loopback only.
 #[derive(Debug, Clone, Default, clap::Args)]
 pub struct Access {
-    /// File with the password for clients in its first line; must be accessible to its owner only
+    /// File with the password for Redis clients in its first line; must be accessible to its owner only
     #[arg(long, value_name = "FILE")]
     pub password_file: Option<PathBuf>,
+    /// Serve TiKV clients although Redis clients must authenticate and there is no --tls-ca. Every program on this machine can then use the TiKV keys
+    #[arg(long)]
+    pub tikv_without_password: bool,
+    /// File with the token that --token-file replaces; needed while other nodes still use that token
+    #[arg(long, value_name = "FILE", requires = "token_file")]
+    pub previous_token_file: Option<PathBuf>,
+    /// Let --join send the token itself, as nodes of release 0.1 require. The program that listens on the address learns the token
+    #[arg(long, requires = "join")]
+    pub allow_old_nodes: bool,
     /// Certificates for connections with other nodes and operators.
     #[command(flatten)]
     pub tls: TlsFiles,
@@ -62,6 +71,8 @@ pub(crate) struct Guard {
     pub(crate) client_tls: Option<TlsAcceptor>,
     /// Certificates for connections with other nodes and operators.
     pub(crate) credentials: Credentials,
+    /// True if TiKV clients are refused, because they would get around the authentication of Redis clients.
+    pub(crate) blocks_tikv: bool,
 }
 
 impl Access {
@@ -93,7 +104,14 @@ impl Access {
         if credentials.name_missing(peer_addr) {
             tracing::warn!(%peer_addr, "the certificate of this node does not contain the IP address of --peer-addr: on the other nodes, pass --peer with a host name from the certificate");
         }
+        let blocks_tikv = knows_clients && !credentials.are_there() && !self.tikv_without_password;
+        if blocks_tikv {
+            tracing::info!(
+                "TiKV clients are refused, because they cannot send a password: to serve them, pass --tls-cert or --tikv-without-password"
+            );
+        }
         Ok(Guard {
+            blocks_tikv,
             password: password.map(Arc::new),
             client_tls,
             credentials,

@@ -8,11 +8,12 @@ use tonic::metadata::MetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 
+use crate::base::authentication::{Authenticator, ProofError};
 use crate::base::handshake::{distrust, is_cut};
 use crate::base::tls::{AddressError, Credentials};
 use crate::base::token::Token;
 
-/// gRPC metadata key of the cluster's token in an operator's request.
+/// gRPC metadata key of the cluster's token in a request to a node of release 0.1.
 pub(crate) const TOKEN: &str = "token";
 /// gRPC metadata key under which a node that is not the leader returns the leader's address.
 pub(crate) const LEADER: &str = "leader";
@@ -20,7 +21,6 @@ pub(crate) const LEADER: &str = "leader";
 const MAX_ATTEMPTS: usize = 20;
 /// Pause before a request that failed temporarily is sent again.
 const PAUSE: Duration = Duration::from_millis(250);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Timeout of a request. It is longer than the time after which a node gives up an operator's command.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -79,19 +79,29 @@ pub enum AdminError {
 #[derive(Debug, Clone)]
 pub struct Operator {
     addr: String,
-    token: Option<Token>,
-    credentials: Credentials,
+    authenticator: Authenticator,
 }
 
 impl Operator {
     /// Creates a client whose first request goes to the node with the peer address `addr`.
     #[must_use]
     pub fn new(addr: String, token: Option<Token>, credentials: Credentials) -> Self {
+        let authenticator = Authenticator::new(credentials);
+        if let Some(token) = token {
+            authenticator.set_token(token, None);
+        }
         Self {
             addr,
-            token,
-            credentials,
+            authenticator,
         }
+    }
+
+    /// Allows requests to nodes of release 0.1, for this client and its clones. Such nodes need the token itself instead of a proof, so any
+    /// program that listens on a node's address can then learn the token.
+    #[must_use]
+    pub fn allow_old_nodes(self, is_allowed: bool) -> Self {
+        self.authenticator.allow_old_nodes(is_allowed);
+        self
     }
 
     /// Returns a client for the node at `addr`, with the token and the certificates of this client.
@@ -110,17 +120,14 @@ impl Operator {
     }
 
     fn client(&self) -> Result<AdminClient<Channel>, AdminError> {
-        let endpoint = self.credentials.endpoint(&self.addr)?;
-        let channel = endpoint
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(TIMEOUT)
-            .connect_lazy();
-        Ok(AdminClient::new(channel))
+        Ok(AdminClient::new(self.authenticator.channel(&self.addr)?))
     }
 
     fn request<T>(&self, message: T) -> Request<T> {
         let mut request = Request::new(message);
-        if let Some(token) = &self.token
+        request.set_timeout(TIMEOUT);
+        if self.authenticator.allows_old_nodes()
+            && let Some(token) = self.authenticator.token()
             && let Ok(token) = MetadataValue::try_from(token.as_str())
         {
             request.metadata_mut().insert(TOKEN, token);
@@ -131,6 +138,16 @@ impl Operator {
     fn error(&self, status: &Status) -> AdminError {
         let message = status.message().to_owned();
         let addr = self.addr.clone();
+        match ProofError::of(status) {
+            Some(error @ ProofError::WrongToken) => return AdminError::Token(error.to_string()),
+            Some(error @ ProofError::NoTokenYet) => return AdminError::NotNow(error.to_string()),
+            Some(ProofError::Unsupported) => {
+                return AdminError::Token(format!(
+                    "{addr} cannot prove that it knows the token: check that it is the --peer-addr of a node; if that node runs release 0.1, add --allow-old-nodes"
+                ));
+            }
+            None => {}
+        }
         if let Some(why) = distrust(status) {
             return AdminError::Untrusted { addr, why };
         }

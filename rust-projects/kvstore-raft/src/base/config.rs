@@ -11,6 +11,7 @@ use command_line::address;
 use raft::NodeId;
 
 use super::access::Access;
+use super::tls::split_address;
 
 /// The configuration of a node.
 #[derive(Debug, Clone, clap::Args)]
@@ -19,7 +20,7 @@ pub struct Config {
     #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
     pub id: NodeId,
     /// Name of the cluster; the node refuses to talk to other clusters [default: the name in the data directory, else keyproof]
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = cluster_name)]
     pub cluster: Option<String>,
     /// Data directory, created if missing
     #[arg(long, value_name = "DIR")]
@@ -44,7 +45,7 @@ pub struct Config {
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     pub segment_bytes: u64,
-    /// Memory for the requests, replies and transactions of all Redis clients together, in MiB; above it, the largest connections are closed
+    /// Memory for the requests, replies and transactions of all clients together, in MiB; a quarter is for TiKV clients. Above it, the largest connections are closed
     #[arg(long, value_name = "MIB", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(16..))]
     pub max_client_memory_mib: u32,
     /// Peer address of any node of the cluster to join
@@ -83,13 +84,64 @@ fn peer(text: &str) -> Result<(NodeId, String), String> {
     let (id, address) = text
         .split_once('=')
         .ok_or("expected ID=HOST:PORT, as in 2=127.0.0.1:2380")?;
-    let id = id.parse().map_err(|_| format!("`{id}` is not a node id"))?;
-    let port = address
-        .rsplit_once(':')
-        .map(|(_, port)| port.parse::<u16>());
-    match port {
-        Some(Ok(_)) => Ok((id, address.to_owned())),
-        _ => Err(format!("`{address}` has no port: expected ID=HOST:PORT")),
+    let id = id
+        .parse()
+        .ok()
+        .filter(|&id| id != 0)
+        .ok_or_else(|| format!("`{id}` is not a node id"))?;
+    split_address(address)
+        .map_err(|_| format!("`{address}` is not a host with a port: expected ID=HOST:PORT"))?;
+    Ok((id, address.to_owned()))
+}
+
+/// Checks the name of a cluster.
+///
+/// # Errors
+/// The name is empty, is too long, or contains a control character.
+pub fn cluster_name(name: &str) -> Result<String, String> {
+    match (1..=255).contains(&name.len()) && !name.contains(char::is_control) {
+        true => Ok(name.to_owned()),
+        false => Err("expected 1 to 255 bytes without control characters".to_owned()),
+    }
+}
+
+/// The options that must be the same on all nodes, as `NAME=VALUE` separated by spaces. Nodes send this text to each other.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct CommonSettings(pub(crate) String);
+
+impl CommonSettings {
+    pub(crate) fn of(config: &Config) -> Self {
+        let access = &config.access;
+        let is_set = |is_set| if is_set { "set" } else { "unset" };
+        let settings = [
+            format!(
+                "--election-timeout-ms={}",
+                config.election_timeout.as_millis()
+            ),
+            format!("--password-file={}", is_set(access.password_file.is_some())),
+            format!(
+                "--client-tls-cert={}",
+                is_set(access.client_tls.client_tls_cert.is_some())
+            ),
+            format!(
+                "--client-tls-ca={}",
+                is_set(access.client_tls.client_tls_ca.is_some())
+            ),
+            format!(
+                "--tikv-without-password={}",
+                is_set(access.tikv_without_password)
+            ),
+        ];
+        Self(settings.join(" "))
+    }
+
+    /// Returns the name, this node's value and the other node's value of each option that differs. Ignores options that only one node knows.
+    pub(crate) fn differences<'a>(&'a self, other: &'a str) -> impl Iterator<Item = [&'a str; 3]> {
+        let options = |text: &'a str| text.split(' ').filter_map(|option| option.split_once('='));
+        options(&self.0).filter_map(move |(name, here)| {
+            let (_, there) = options(other).find(|&(other_name, _)| other_name == name)?;
+            (here != there).then_some([name, here, there])
+        })
     }
 }
 

@@ -12,7 +12,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::{Code, Status};
 
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 /// Minimum time between two identical log lines.
 const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
@@ -38,8 +38,8 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
 /// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that the same line was logged recently.
 pub(crate) fn refused(from: SocketAddr, error: &io::Error, lines: &LogRateLimiter) {
     let why = match error.get_ref().and_then(|inner| inner.downcast_ref()) {
-        Some(rustls::Error::InvalidMessage(_)) => {
-            "the node or client does not use TLS: was it started without --tls-cert?".to_owned()
+        Some(rustls::Error::InvalidMessage(_) | rustls::Error::NoCertificatesPresented) => {
+            "the node or client has no certificate: was it started without --tls-cert?".to_owned()
         }
         Some(error) => error.to_string(),
         None => error.to_string(),
@@ -84,10 +84,16 @@ pub(crate) fn likely_tls_error(status: &Status, shows_certificate: bool) -> Opti
 
 fn explained(error: &rustls::Error) -> String {
     match error {
+        rustls::Error::AlertReceived(rustls::AlertDescription::CertificateRequired) => {
+            "the other side requires a certificate".to_owned()
+        }
         rustls::Error::AlertReceived(alert) => {
             format!("the other side rejected this certificate: {alert:?}")
         }
         rustls::Error::InvalidMessage(_) => "the other side does not use TLS".to_owned(),
+        rustls::Error::InvalidCertificate(rustls::CertificateError::BadEncoding) => {
+            "the other side has no certificate: was it started without --tls-cert?".to_owned()
+        }
         other => format!("the certificate of the other side is invalid: {other}"),
     }
 }

@@ -1,92 +1,198 @@
-//! Accepts connections for the services over HTTP: other nodes, operators, TiKV's clients and monitoring.
+//! The server of the peer port and the metrics port. It decides which connections and requests reach the services.
 //!
-//! A new connection is *pending* until it has sent the headers of a request. Then it is *admitted*. Clients can be admitted to half of the
-//! listener's connections, and a further quarter is reserved for the members of the cluster. Pending connections use all that is left. The
-//! listener closes a pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member can always connect,
-//! however many connections other programs keep open.
+//! A connection that has proved that it knows the token may send any request. All other requests are checked before their body is read
+//! ([`Gate::refusal`]), and their memory is limited.
 
-use std::cmp::Reverse;
-use std::collections::BTreeMap;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::task::{Context, Poll, Waker, ready};
+use std::convert::Infallible;
+use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::extract::Request;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use axum::http::{HeaderValue, Method, StatusCode, Version};
+use axum::response::{IntoResponse, Response};
+use hyper::body::Incoming;
+use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
+use hyper_util::server::conn::auto;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::mpsc;
-use tokio::time::{self, Instant, Sleep};
-use tokio_rustls::TlsAcceptor;
-use tokio_stream::wrappers::UnboundedReceiverStream;
-use tonic::transport::server::{Connected, Server, TlsConnectInfo};
+use tokio::task::JoinSet;
+use tokio::time::{self, Instant};
+use tonic::Status;
+use tower::ServiceExt;
 
-use crate::base::handshake::{self, LogRateLimiter};
+use super::authentication::{Authenticator, ProofError, Stream};
+use super::connections::{Connection, Socket, Table};
+use super::handshake::{self, LogRateLimiter};
+use super::metrics::Metrics;
+use super::tls::{MEMBER_PROTOCOL, is_local};
+use super::{admin_client, request_memory};
 
-/// Maximum time for which a connection is pending.
-const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection that receives nothing is closed after this time, or at the latest after twice this time. gRPC clients answer a ping every
-/// [`PING_INTERVAL`], so their connections stay open.
-const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Interval of HTTP/2 pings; shorter than [`SILENCE_TIMEOUT`].
+/// Interval of HTTP/2 pings, which keep the connections of idle gRPC clients open.
 const PING_INTERVAL: Duration = Duration::from_secs(30);
 /// Pause after a failed `accept`, so that a lack of file descriptors does not become a busy loop.
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
+/// First byte of a TLS connection.
+const TLS_HANDSHAKE: u8 = 22;
+/// Maximum size of the headers of an HTTP/1 request. HTTP/2 has the same limit by default.
+const MAX_HEADER_BYTES: usize = 16 << 10;
+/// Maximum number of received bytes of a client's connection that no service has read yet.
+const CLIENT_WINDOW_BYTES: u32 = 128 << 10;
+/// Maximum number of simultaneous requests of a connection. The client's library holds back further requests.
+const MAX_STREAMS: u32 = 4096;
 
-/// Serves `routes` on at most `max_connections` simultaneous connections. The extensions of each request contain its [`Connection`].
-///
-/// # Errors
-/// The error message of the HTTP server.
-pub(crate) async fn serve(
-    listener: TcpListener,
-    max_connections: usize,
-    acceptor: Option<TlsAcceptor>,
-    routes: axum::Router,
-) -> Result<(), String> {
-    let table = Table::new(max_connections);
-    let routes = routes.layer(axum::middleware::map_request(admit));
-    let Some(acceptor) = acceptor else {
-        return serve_with(listener, &table, routes, |socket| async { Some(socket) }).await;
-    };
-    serve_with(listener, &table, routes, |socket| {
-        socket.start_tls(acceptor.clone())
-    })
-    .await
+/// The services of a listener, and the rules for access to them.
+pub(crate) struct Gate {
+    pub(crate) routes: axum::Router,
+    pub(crate) authenticator: Authenticator,
+    /// True if requests of TiKV clients are refused, because they would get around the password.
+    pub(crate) blocks_tikv: bool,
+    pub(crate) max_connections: usize,
+    /// Memory for the requests and replies of all connections without the token.
+    pub(crate) max_memory_bytes: usize,
+    pub(crate) metrics: Arc<Metrics>,
+    pub(crate) lines: LogRateLimiter,
 }
 
-/// Accepts connections and serves them. `handshake` turns a socket into the stream to use.
-async fn serve_with<S, F>(
-    listener: TcpListener,
-    table: &Arc<Table>,
-    routes: axum::Router,
-    handshake: impl Fn(Socket) -> F,
-) -> Result<(), String>
-where
-    S: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
-    F: Future<Output = Option<S>> + Send + 'static,
-{
-    let (sender, streams) = mpsc::unbounded_channel::<io::Result<S>>();
-    let server = Server::builder()
-        .accept_http1(true)
-        .http2_keepalive_interval(Some(PING_INTERVAL))
-        .add_routes(routes.into())
-        .serve_with_incoming(UnboundedReceiverStream::new(streams));
-    let mut server = std::pin::pin!(server);
-    let mut checks = time::interval(PENDING_TIMEOUT / 10);
-    loop {
-        tokio::select! {
-            biased;
-            served = &mut server => return served.map_err(|error| error.to_string()),
-            now = checks.tick() => table.close_overdue(now),
-            (stream, from) = accept(&listener) => {
-                let handshake = handshake(table.open(stream, from, Instant::now()));
-                let sender = sender.clone();
-                // Sending fails only while the server stops.
-                tokio::spawn(async move { sender.send(Ok(handshake.await?)).ok() });
+impl Gate {
+    /// Serves connections until the future is dropped. The extensions of each request contain its [`Connection`].
+    pub(crate) async fn serve(self, listener: TcpListener) {
+        let table = Table::new(self.max_connections);
+        let gate = Arc::new(self);
+        let mut connections = JoinSet::new();
+        let mut checks = time::interval(Duration::from_secs(1));
+        loop {
+            tokio::select! {
+                now = checks.tick() => table.close_overdue(now),
+                (stream, from) = accept(&listener) => {
+                    let socket = table.open(stream, from, Instant::now());
+                    connections.spawn(Arc::clone(&gate).serve_connection(socket));
+                }
             }
+            while connections.try_join_next().is_some() {}
+        }
+    }
+
+    async fn serve_connection(self: Arc<Self>, socket: Socket) {
+        let connection = Arc::clone(&socket.connection);
+        let Some(stream) = self.handshake(socket, &connection).await else {
+            return;
+        };
+        let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
+        let mut server = auto::Builder::new(TokioExecutor::new());
+        server.http1().max_buf_size(MAX_HEADER_BYTES);
+        server
+            .http2()
+            .timer(TokioTimer::new())
+            .keep_alive_interval(PING_INTERVAL)
+            .max_concurrent_streams(MAX_STREAMS)
+            .initial_connection_window_size(window);
+        let service = hyper::service::service_fn(move |request: Request<Incoming>| {
+            let (gate, connection) = (Arc::clone(&self), Arc::clone(&connection));
+            async move { Ok::<_, Infallible>(gate.answer(request.map(Body::new), &connection).await) }
+        });
+        if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
+            tracing::debug!(%error, "a connection ended with an error");
+        }
+    }
+
+    /// Performs the TLS handshake and exchanges the proofs, if the connection needs them. Returns `None` if it is refused.
+    async fn handshake(&self, socket: Socket, connection: &Connection) -> Option<Box<dyn Stream>> {
+        let credentials = &self.authenticator.credentials;
+        if socket.peek().await? != TLS_HANDSHAKE && !credentials.are_there() {
+            return Some(Box::new(socket));
+        }
+        let stream = handshake::handshake(credentials.acceptor(), socket).await;
+        let mut stream = stream
+            .inspect_err(|error| handshake::refused(connection.from, error, &self.lines))
+            .ok()?;
+        if stream.get_ref().1.alpn_protocol() != Some(MEMBER_PROTOCOL) {
+            return credentials.are_there().then(|| Box::new(stream) as _);
+        }
+        if !self.authenticator.verify(&mut stream).await.ok()? {
+            self.count_token_failure(connection.from);
+            return None;
+        }
+        connection.set_knows_token();
+        Some(Box::new(stream))
+    }
+
+    async fn answer(&self, mut request: Request, connection: &Arc<Connection>) -> Response {
+        request.extensions_mut().insert(Arc::clone(connection));
+        let routes = self.routes.clone();
+        if connection.knows_token() {
+            return routes.oneshot(request).await.into_response();
+        }
+        if let Some(refusal) = self.refusal(&request, connection.from) {
+            return refusal;
+        }
+        connection.admit_client();
+        let response = request_memory::answer(routes, request, connection, self.max_memory_bytes);
+        response.await.unwrap_or_else(Status::into_http)
+    }
+
+    /// Returns the refusal of a request whose connection has not proved that it knows the token; `None` if the request is allowed.
+    fn refusal(&self, request: &Request, from: SocketAddr) -> Option<Response> {
+        let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
+        let is_unprotected = is_local(from.ip()) && !self.authenticator.credentials.are_there();
+        if resp_server::is_from_web_page(header, is_unprotected) {
+            return Some((StatusCode::FORBIDDEN, resp_server::WEB_PAGE_REFUSAL).into_response());
+        }
+        // The path of a gRPC method is `/package.Service/Method`. The path of a page contains no dot.
+        let path = request.uri().path();
+        if !path.contains('.') {
+            return None;
+        }
+        let is_grpc = request.version() == Version::HTTP_2
+            && request.method() == Method::POST
+            && header("content-type").is_some_and(|kind| kind.starts_with(b"application/grpc"));
+        if !is_grpc {
+            return Some(StatusCode::NOT_FOUND.into_response());
+        }
+        if !path.starts_with("/keyproof.") {
+            let why = "this node has a password, and TiKV clients cannot send one: start the nodes with certificates (--tls-cert), or with --tikv-without-password";
+            return self
+                .blocks_tikv
+                .then(|| Status::permission_denied(why).into_http());
+        }
+        let why = self.token_error(path, header(admin_client::TOKEN))?;
+        self.count_token_failure(from);
+        Some(Status::unauthenticated(why).into_http())
+    }
+
+    /// Returns why a method for nodes or operators cannot be called without a proof. `sent` is the token as release 0.1 sends it.
+    fn token_error(&self, path: &str, sent: Option<&[u8]>) -> Option<String> {
+        let is_old_cluster = self.authenticator.allows_old_nodes();
+        match (path, sent) {
+            // The initial members call this method to create the token.
+            ("/keyproof.peer.v1.Peer/Found", _) => None,
+            ("/keyproof.peer.v1.Peer/Messages" | "/keyproof.peer.v1.Peer/Snapshot", _)
+                if is_old_cluster =>
+            {
+                None
+            }
+            (_, Some(sent)) if is_old_cluster => {
+                let is_right = self
+                    .authenticator
+                    .token()
+                    .is_some_and(|token| token.matches(sent));
+                (!is_right).then(|| ProofError::WrongToken.to_string())
+            }
+            (_, Some(_)) => {
+                Some("this cluster needs release 0.2 or newer of kvs-node and kvs-admin".to_owned())
+            }
+            (_, None) => Some(
+                "missing `--token-file`: pass the file TOKEN from any node's data directory"
+                    .to_owned(),
+            ),
+        }
+    }
+
+    fn count_token_failure(&self, from: SocketAddr) {
+        self.metrics.token_failures.add(1);
+        if self.lines.lets_through("token") {
+            let total = self.metrics.token_failures.get();
+            tracing::warn!(%from, total, "refused a node or operator: the token is wrong or missing");
         }
     }
 }
@@ -100,339 +206,5 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             Err(error) => tracing::warn!(%error, "cannot accept a connection"),
         }
         time::sleep(ACCEPT_RETRY_DELAY).await;
-    }
-}
-
-/// Admits the connection of a request as a client's connection.
-async fn admit(mut request: Request) -> Request {
-    let extensions = request.extensions_mut();
-    if let Some(tls) = extensions.remove::<TlsConnectInfo<Arc<Connection>>>() {
-        extensions.insert(Arc::clone(tls.get_ref()));
-    }
-    Connection::of(extensions).admit_client();
-    request
-}
-
-/// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-/// The connections of one listener.
-struct Table {
-    max_connections: usize,
-    open: Mutex<Open>,
-    lines: LogRateLimiter,
-}
-
-#[derive(Default)]
-struct Open {
-    /// The pending connections, the oldest first.
-    pending: Vec<Arc<Connection>>,
-    admitted: usize,
-}
-
-impl Open {
-    /// Closes the oldest pending connection of the IP address that has the most. So a flood from one machine closes only its own connections.
-    fn make_room(&mut self) {
-        let mut by_address = BTreeMap::<IpAddr, (usize, Reverse<usize>)>::new();
-        for (index, connection) in self.pending.iter().enumerate() {
-            let (count, _) = by_address
-                .entry(connection.from.ip())
-                .or_insert((0, Reverse(index)));
-            *count += 1;
-        }
-        if let Some((_, Reverse(oldest))) = by_address.into_values().max() {
-            self.pending.remove(oldest).close();
-        }
-    }
-
-    /// Removes a connection from the pending ones. Returns false if it was not pending.
-    fn remove_pending(&mut self, connection: &Connection) -> bool {
-        let index = self
-            .pending
-            .iter()
-            .rposition(|other| std::ptr::eq(&**other, connection));
-        index.map(|index| self.pending.remove(index)).is_some()
-    }
-}
-
-impl Table {
-    fn new(max_connections: usize) -> Arc<Self> {
-        Arc::new(Self {
-            max_connections,
-            open: Mutex::default(),
-            lines: LogRateLimiter::default(),
-        })
-    }
-
-    /// Adds a pending connection, and closes another one if the table is full.
-    fn open(self: &Arc<Self>, stream: TcpStream, from: SocketAddr, now: Instant) -> Socket {
-        // If this fails, replies are only slower.
-        let _ = stream.set_nodelay(true);
-        let connection = Arc::new(Connection {
-            table: Arc::clone(self),
-            from,
-            opened: now,
-            is_admitted: AtomicBool::new(false),
-            stream: Mutex::new(Some((stream, Waker::noop().clone()))),
-        });
-        let mut open = lock(&self.open);
-        open.pending.push(Arc::clone(&connection));
-        if open.admitted + open.pending.len() > self.max_connections {
-            open.make_room();
-        }
-        Socket {
-            connection,
-            silence: Box::pin(time::sleep(SILENCE_TIMEOUT)),
-            has_received: false,
-        }
-    }
-
-    /// Closes the connections that have been pending for too long.
-    fn close_overdue(&self, now: Instant) {
-        let pending = &mut lock(&self.open).pending;
-        let overdue =
-            pending.partition_point(|connection| connection.opened + PENDING_TIMEOUT <= now);
-        for connection in pending.drain(..overdue) {
-            connection.close();
-        }
-    }
-}
-
-/// A connection that any task can admit or close.
-pub(crate) struct Connection {
-    table: Arc<Table>,
-    from: SocketAddr,
-    opened: Instant,
-    /// Changes only while the table is locked.
-    is_admitted: AtomicBool,
-    /// The stream, and the task that waits for it; `None` once the connection is closed.
-    stream: Mutex<Option<(TcpStream, Waker)>>,
-}
-
-impl Connection {
-    /// Returns the connection of the request with these extensions.
-    pub(crate) fn of(extensions: &tonic::Extensions) -> &Arc<Self> {
-        extensions
-            .get()
-            .expect("the listener adds the connection to each request")
-    }
-
-    fn admit_client(&self) {
-        self.admit(self.table.max_connections / 2);
-    }
-
-    /// Admits the connection of a member, even if clients use all their connections.
-    pub(crate) fn admit_member(&self) {
-        self.admit(self.table.max_connections * 3 / 4);
-    }
-
-    fn admit(&self, max_admitted: usize) {
-        if self.is_admitted.load(Ordering::Relaxed) {
-            return;
-        }
-        let mut open = lock(&self.table.open);
-        if open.admitted >= max_admitted {
-            drop(open);
-            if self.table.lines.lets_through("full") {
-                tracing::warn!(from = %self.from, "too many connections are open: new connections of clients are closed after a few seconds");
-            }
-        } else if open.remove_pending(self) {
-            open.admitted += 1;
-            self.is_admitted.store(true, Ordering::Relaxed);
-        }
-    }
-
-    /// Frees the file descriptor at once. The task of the connection gets an error.
-    fn close(&self) {
-        let closed = lock(&self.stream).take();
-        if let Some((_, task)) = closed {
-            task.wake();
-        }
-    }
-
-    /// Polls an operation of the stream. Fails if the connection was closed.
-    fn poll<T>(
-        &self,
-        context: &mut Context<'_>,
-        operation: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
-    ) -> Poll<io::Result<T>> {
-        let Some((stream, task)) = &mut *lock(&self.stream) else {
-            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
-        };
-        task.clone_from(context.waker());
-        operation(Pin::new(stream), context)
-    }
-}
-
-/// The byte stream of a [`Connection`]. Dropping it closes the connection.
-struct Socket {
-    connection: Arc<Connection>,
-    /// Timer of [`SILENCE_TIMEOUT`]. When the time is over, the connection is closed if it has received nothing; otherwise the timer starts
-    /// again.
-    silence: Pin<Box<Sleep>>,
-    has_received: bool,
-}
-
-impl Socket {
-    /// Performs the TLS handshake. Logs a failure, unless the client has sent nothing, like the health check of a load balancer.
-    async fn start_tls(
-        self,
-        acceptor: TlsAcceptor,
-    ) -> Option<tokio_rustls::server::TlsStream<Self>> {
-        let connection = Arc::clone(&self.connection);
-        let first_byte = std::future::poll_fn(|context| {
-            connection.poll(context, |stream, context| {
-                stream.poll_peek(context, &mut ReadBuf::new(&mut [0]))
-            })
-        });
-        first_byte.await.ok().filter(|&bytes| bytes > 0)?;
-        let stream = handshake::handshake(acceptor, self).await;
-        stream
-            .inspect_err(|error| {
-                handshake::refused(connection.from, error, &connection.table.lines)
-            })
-            .ok()
-    }
-}
-
-impl Drop for Socket {
-    fn drop(&mut self) {
-        self.connection.close();
-        let mut open = lock(&self.connection.table.open);
-        if self.connection.is_admitted.load(Ordering::Relaxed) {
-            open.admitted -= 1;
-        } else {
-            open.remove_pending(&self.connection);
-        }
-    }
-}
-
-impl Connected for Socket {
-    type ConnectInfo = Arc<Connection>;
-
-    fn connect_info(&self) -> Arc<Connection> {
-        Arc::clone(&self.connection)
-    }
-}
-
-impl AsyncRead for Socket {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        let read = self
-            .connection
-            .poll(context, |stream, context| stream.poll_read(context, buffer));
-        if read.is_ready() {
-            self.has_received = true;
-            return read;
-        }
-        loop {
-            ready!(self.silence.as_mut().poll(context));
-            if !std::mem::take(&mut self.has_received) {
-                let why = "the client has sent nothing for too long";
-                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, why)));
-            }
-            self.silence
-                .as_mut()
-                .reset(Instant::now() + SILENCE_TIMEOUT);
-        }
-    }
-}
-
-impl AsyncWrite for Socket {
-    fn poll_write(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
-    }
-
-    fn poll_write_vectored(
-        self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        slices: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.connection.poll(context, |stream, context| {
-            stream.poll_write_vectored(context, slices)
-        })
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        true
-    }
-
-    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
-        // A TCP stream has no buffer in the process.
-        Poll::Ready(Ok(()))
-    }
-
-    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.connection.poll(context, TcpStream::poll_shutdown)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Adds `count` connections from the machine 10.0.0.`host` to the table.
-    async fn connect(table: &Arc<Table>, host: u8, count: usize) -> Vec<Socket> {
-        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let mut sockets = Vec::new();
-        for _ in 0..count {
-            let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
-            sockets.push(table.open(
-                stream.unwrap(),
-                ([10, 0, 0, host], 1).into(),
-                Instant::now(),
-            ));
-        }
-        sockets
-    }
-
-    fn still_open(sockets: &[Socket]) -> Vec<usize> {
-        let is_open = |&index: &usize| lock(&sockets[index].connection.stream).is_some();
-        (0..sockets.len()).filter(is_open).collect()
-    }
-
-    #[tokio::test]
-    async fn connection_without_a_request_is_closed_after_the_timeout() {
-        let table = Table::new(8);
-        let sockets = connect(&table, 1, 2).await;
-        sockets[1].connection.admit_client();
-        table.close_overdue(sockets[0].connection.opened + PENDING_TIMEOUT / 2);
-        assert_eq!(still_open(&sockets), [0, 1]);
-        table.close_overdue(Instant::now() + PENDING_TIMEOUT);
-        assert_eq!(still_open(&sockets), [1]);
-    }
-
-    #[tokio::test]
-    async fn flood_from_one_machine_closes_only_its_own_connections() {
-        let table = Table::new(4);
-        let slow = connect(&table, 1, 1).await;
-        let flood = connect(&table, 2, 40).await;
-        assert_eq!(still_open(&slow), [0]);
-        assert_eq!(still_open(&flood), [37, 38, 39]);
-    }
-
-    #[tokio::test]
-    async fn member_is_admitted_when_clients_use_all_connections() {
-        let table = Table::new(4);
-        let clients = connect(&table, 1, 4).await;
-        for client in &clients {
-            client.connection.admit_client();
-        }
-        let member = connect(&table, 1, 1).await;
-        member[0].connection.admit_member();
-        table.close_overdue(Instant::now() + PENDING_TIMEOUT);
-        assert_eq!(still_open(&clients), [0, 1]);
-        assert_eq!(still_open(&member), [0]);
-        drop((clients, member));
-        assert_eq!(lock(&table.open).admitted, 0);
     }
 }

@@ -188,6 +188,8 @@ pub(crate) struct Metrics {
     pub(crate) write_conflicts: Counter,
     pub(crate) locks_met: Counter,
     pub(crate) deadlocks: Counter,
+    /// Number of connections and requests that were refused because the token was wrong or missing.
+    pub(crate) token_failures: Counter,
     /// Number of requests that wait for a lock.
     pub(crate) lock_waiters: Arc<AtomicUsize>,
     /// Number of timestamps given to clients.

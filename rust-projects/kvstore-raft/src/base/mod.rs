@@ -2,12 +2,16 @@
 
 pub(crate) mod access;
 pub(crate) mod admin_client;
+mod anonymous_tls;
+pub(crate) mod authentication;
 pub(crate) mod config;
+pub(crate) mod connections;
 pub(crate) mod handshake;
 pub(crate) mod http_listener;
 pub(crate) mod metrics;
 pub(crate) mod peer_protocol;
 pub(crate) mod prometheus;
+mod request_memory;
 pub(crate) mod tls;
 pub(crate) mod token;
 

@@ -116,15 +116,34 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
                 }
             },
         },
-        pb::message::Body::Announce(member) => PeerMessage::Announce(Member {
+        pb::message::Body::Announce(member) => PeerMessage::Announce(checked_member(Member {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
             version: member.version,
             format: format(member.format)?,
             incarnation: read_number(&member.incarnation)?,
-        }),
+        })?),
         pb::message::Body::Removed(_) => PeerMessage::Removed,
     })
+}
+
+/// Checks the texts of a member before they enter the replicated state, from where they reach logs, files and clients.
+///
+/// # Errors
+/// [`Incomplete`]: an address or the version is invalid.
+pub(crate) fn checked_member(member: Member) -> Result<Member> {
+    let is_word =
+        |text: &str| text.len() <= 260 && text.bytes().all(|byte| byte.is_ascii_graphic());
+    // Only a node itself announces its client address and version. They are empty if an operator adds the node.
+    if !is_word(&member.peer_addr) || super::tls::split_address(&member.peer_addr).is_err() {
+        Err(Incomplete("peer address"))
+    } else if !is_word(&member.client_addr) {
+        Err(Incomplete("client address"))
+    } else if !is_word(&member.version) {
+        Err(Incomplete("version"))
+    } else {
+        Ok(member)
+    }
 }
 
 /// Encodes a 128-bit random number, such as the id of a data directory, as 16 bytes.
@@ -482,5 +501,24 @@ mod tests {
     fn message_with_a_missing_field_is_refused() {
         let empty = pb::Message::default();
         assert_eq!(decode(empty), Err(Incomplete("body")));
+    }
+
+    #[test]
+    fn announcement_with_an_invalid_text_is_refused() {
+        let is_accepted = |[peer_addr, client_addr, version]: [&str; 3]| {
+            let member = Member {
+                peer_addr: peer_addr.into(),
+                client_addr: client_addr.into(),
+                version: version.into(),
+                ..Member::default()
+            };
+            decode(encode("", 1, 2, PeerMessage::Announce(member))).is_ok()
+        };
+        assert!(is_accepted(["[::1]:1", "0.0.0.0:2", "0.2.0"]));
+        for address in ["", "host", "host:0", "host:1/path", "user@host:1"] {
+            assert!(!is_accepted([address, "", ""]), "{address}");
+        }
+        assert!(!is_accepted(["host:1", "a\r\nb", ""]));
+        assert!(!is_accepted(["host:1", "", &"9".repeat(1000)]));
     }
 }

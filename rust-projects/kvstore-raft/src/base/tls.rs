@@ -24,11 +24,15 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{RootCertStore, ServerConfig};
-use tokio_rustls::TlsAcceptor;
+use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+use super::anonymous_tls;
+
+/// Application protocol (ALPN) of connections on which both sides prove that they know the cluster's token.
+pub(super) const MEMBER_PROTOCOL: &[u8] = b"keyproof-member";
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Files for connections between nodes, in PEM format.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -76,7 +80,7 @@ pub enum AddressError {
     Unguarded(String),
 }
 
-/// Certificate and key of this node or operator, and the CA that it trusts. Without certificates, only unencrypted connections to loopback
+/// Certificate and key of this node or operator, and the CA that it trusts. Without certificates, only connections to loopback
 /// addresses are possible.
 #[derive(Clone, Default)]
 pub struct Credentials(Option<Arc<Mutual>>);
@@ -84,6 +88,7 @@ pub struct Credentials(Option<Arc<Mutual>>);
 struct Mutual {
     server: TlsAcceptor,
     client: ClientTlsConfig,
+    member: TlsConnector,
     certificate: CertificateDer<'static>,
 }
 
@@ -128,21 +133,22 @@ impl Mutual {
             ))
         })?;
         let certificate = chain[0].clone();
-        let versions = &[&rustls::version::TLS13];
-        let builder = ServerConfig::builder_with_provider(provider())
-            .with_protocol_versions(versions)
-            .expect("the provider has suites for TLS 1.3")
-            .with_client_cert_verifier(verifier);
+        let member = client_builder()
+            .with_root_certificates(roots("--tls-ca", ca)?)
+            .with_client_auth_cert(chain.clone(), private.clone_key())
+            .map_err(|error| unfit(&error, "--tls-key", cert, key))?;
+        let builder = server_builder().with_client_cert_verifier(verifier);
         let mut server = builder
             .with_single_cert(chain, private)
             .map_err(|error| unfit(&error, "--tls-key", cert, key))?;
-        server.alpn_protocols.push(b"h2".to_vec());
+        server.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), b"h2".to_vec()];
         let client = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(ca_pem))
             .identity(Identity::from_pem(cert_pem, key_pem));
         Ok(Self {
             server: Arc::new(server).into(),
             client,
+            member: member_connector(member),
             certificate,
         })
     }
@@ -168,11 +174,7 @@ impl Credentials {
         let wrong = || AddressError::NotAnAddress(address.to_owned());
         let endpoint = Endpoint::from_shared(self.url(address)).map_err(|_| wrong())?;
         let endpoint = endpoint.connect_timeout(CONNECT_TIMEOUT).tcp_nodelay(true);
-        let host = endpoint.uri().host().ok_or_else(wrong)?;
-        let host = host
-            .trim_start_matches('[')
-            .trim_end_matches(']')
-            .to_owned();
+        let host = split_address(address)?.0.to_str().into_owned();
         match &self.0 {
             Some(mutual) => endpoint
                 .tls_config(mutual.client.clone().domain_name(host))
@@ -192,9 +194,20 @@ impl Credentials {
         named.is_err()
     }
 
-    /// Returns the acceptor for connections of other nodes, if there are certificates.
-    pub(crate) fn acceptor(&self) -> Option<TlsAcceptor> {
-        self.0.as_ref().map(|mutual| mutual.server.clone())
+    /// Returns the acceptor for TLS connections to the peer port.
+    pub(super) fn acceptor(&self) -> TlsAcceptor {
+        self.0.as_ref().map_or_else(
+            || anonymous_tls::ACCEPTOR.clone(),
+            |mutual| mutual.server.clone(),
+        )
+    }
+
+    /// Returns the connector for connections with [`MEMBER_PROTOCOL`].
+    pub(super) fn connector(&self) -> TlsConnector {
+        self.0.as_ref().map_or_else(
+            || anonymous_tls::CONNECTOR.clone(),
+            |mutual| mutual.member.clone(),
+        )
     }
 }
 
@@ -225,6 +238,41 @@ impl ClientTlsFiles {
             .map_err(|error| unfit(&error, "--client-tls-key", cert, key))?;
         Ok(Some(Arc::new(server).into()))
     }
+}
+
+/// Splits `HOST:PORT` into a valid host name or IP address, and a port above 0.
+///
+/// # Errors
+/// [`AddressError::NotAnAddress`].
+pub(crate) fn split_address(address: &str) -> Result<(ServerName<'static>, u16), AddressError> {
+    let parts = match address.parse::<SocketAddr>() {
+        Ok(addr) => Some((addr.ip().into(), addr.port())),
+        Err(_) => address
+            .split_once(':')
+            .and_then(|(host, port)| Some((host.to_owned().try_into().ok()?, port.parse().ok()?))),
+    };
+    parts
+        .filter(|&(_, port)| port != 0)
+        .ok_or_else(|| AddressError::NotAnAddress(address.to_owned()))
+}
+
+pub(super) fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
+    ServerConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider has suites for TLS 1.3")
+}
+
+pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
+    ClientConfig::builder_with_provider(provider())
+        .with_protocol_versions(&[&rustls::version::TLS13])
+        .expect("the provider has suites for TLS 1.3")
+}
+
+pub(super) fn member_connector(mut config: ClientConfig) -> TlsConnector {
+    // A node of release 0.1 chooses the second protocol.
+    config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), b"h2".to_vec()];
+    config.resumption = rustls::client::Resumption::disabled();
+    Arc::new(config).into()
 }
 
 fn is_this_machine(host: &str) -> bool {
@@ -277,14 +325,19 @@ fn private_key(option: &str, path: &Path) -> Result<(PrivateKeyDer<'static>, Pem
 
 /// Returns a verifier that accepts certificates of the CA in the file `path`. Errors name the command-line option `option`.
 fn verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
-    let invalid = |error: &dyn Error| unexpected(option, path, "certificates of a CA", error);
+    WebPkiClientVerifier::builder_with_provider(Arc::new(roots(option, path)?), provider())
+        .build()
+        .map_err(|error| unexpected(option, path, "certificates of a CA", &error))
+}
+
+fn roots(option: &str, path: &Path) -> Result<RootCertStore, TlsError> {
     let mut roots = RootCertStore::empty();
     for certificate in certificates(option, path)?.0 {
-        roots.add(certificate).map_err(|error| invalid(&error))?;
+        roots
+            .add(certificate)
+            .map_err(|error| unexpected(option, path, "certificates of a CA", &error))?;
     }
-    WebPkiClientVerifier::builder_with_provider(Arc::new(roots), provider())
-        .build()
-        .map_err(|error| invalid(&error))
+    Ok(roots)
 }
 
 /// Returns the error for a private key that cannot be used with the certificate.

@@ -44,14 +44,14 @@ impl Token {
         Self(Secret::new(text.as_bytes()).expect("a secret may have 32 digits"))
     }
 
-    /// Returns the token as text, for a request.
+    /// Returns the token as text.
     pub(crate) fn as_str(&self) -> &str {
         std::str::from_utf8(self.0.as_bytes()).expect("a token contains only ASCII characters")
     }
 
     /// Compares a received token with this one, in constant time.
-    pub(crate) fn matches(&self, given: &str) -> bool {
-        self.0.matches(given.as_bytes())
+    pub(crate) fn matches(&self, given: impl AsRef<[u8]>) -> bool {
+        self.0.matches(given.as_ref())
     }
 }
 

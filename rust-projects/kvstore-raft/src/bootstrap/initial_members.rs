@@ -10,10 +10,13 @@
 //! directory has a new incarnation, so the other founders refuse it with a clear error. Otherwise it could help to elect a leader that
 //! lacks acknowledged entries.
 //!
+//! Once the cluster exists, a founder tells its share only to a caller that knows the share of another founder. Unlike the incarnations, the
+//! shares are not part of the data or of a backup.
+//!
 //! # Limits
 //!
-//! Without certificates, the founders' first messages are not encrypted. They are also not authenticated, unless the operator gave a token.
-//! A client that can reach the founders' ports before the cluster exists may learn the token.
+//! Unless the operator gave a token, the founders' first messages are not authenticated. A program that can use the founders' ports before
+//! all of them have created the cluster may learn the token.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,9 +27,10 @@ use raft::NodeId;
 use tonic::{Code, Status};
 
 use super::BootstrapError;
+use crate::base::authentication::{Authenticator, ProofError};
+use crate::base::config::Api;
 use crate::base::handshake::{LogRateLimiter, likely_tls_error};
 use crate::base::peer_protocol::{number, read_number};
-use crate::base::tls::Credentials;
 use crate::base::token::Token;
 use crate::data_dir::identity::Identity;
 
@@ -35,6 +39,7 @@ const PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts between two lines in the log.
 const TRIES_A_REPORT: u32 = 100;
+pub(crate) const SAME_TOKEN: &str = "start all initial members with the same --token-file";
 
 /// The settings with which an initial member creates a cluster together with the other initial members.
 pub(crate) struct Bootstrap {
@@ -42,10 +47,9 @@ pub(crate) struct Bootstrap {
     pub(crate) identity: Identity,
     /// Ids and addresses of the other initial members.
     pub(crate) peers: BTreeMap<NodeId, String>,
-    /// The token of `--token-file`, if the operator gave one.
-    pub(crate) token: Option<Token>,
-    /// Certificates for connections to the other initial members.
-    pub(crate) credentials: Credentials,
+    /// The certificates, and the token of `--token-file` if the operator gave one.
+    pub(crate) authenticator: Authenticator,
+    pub(crate) api: Api,
 }
 
 impl Bootstrap {
@@ -56,7 +60,7 @@ impl Bootstrap {
     }
 
     fn introduction(&self, to: NodeId) -> pb::Founder {
-        introduction(&self.identity, to, self.founders(), self.token.as_ref())
+        introduction(&self.identity, to, self.founders(), self.api)
     }
 
     /// Exchanges random numbers with all other initial members. Returns this node's identity, which now contains the cluster's id, and the
@@ -67,6 +71,7 @@ impl Bootstrap {
     pub(crate) async fn found(self) -> Result<(Identity, Token), BootstrapError> {
         let mut incarnations = BTreeMap::from([(self.identity.node, self.identity.incarnation)]);
         let mut shares = self.identity.share;
+        let mut share_hashes = BTreeMap::new();
         for (&peer, address) in &self.peers {
             let answer = self.ask(peer, address).await?;
             let broken = |error: crate::base::peer_protocol::Incomplete| {
@@ -75,45 +80,66 @@ impl Bootstrap {
             let drawn = read_number(&answer.incarnation).map_err(broken)?;
             incarnations.insert(peer, drawn);
             shares ^= read_number(&answer.share).map_err(broken)?;
+            share_hashes.insert(peer, hash(&answer.share));
         }
         let cluster = incarnations.values().fold(0, |all, drawn| all ^ drawn);
         let identity = Identity {
             founders: incarnations,
+            share_hashes,
+            allows_old_nodes: false,
             cluster: Some(cluster),
             ..self.identity
         };
-        Ok((identity, self.token.unwrap_or(Token::of(shares))))
+        Ok((
+            identity,
+            self.authenticator
+                .token()
+                .cloned()
+                .unwrap_or(Token::of(shares)),
+        ))
     }
 
     async fn ask(&self, peer: NodeId, address: &str) -> Result<pb::Founder, BootstrapError> {
         let channel = self
-            .credentials
-            .endpoint(address)
-            .map_err(BootstrapError::PeerAddress)?
-            .timeout(TIMEOUT)
-            .connect_lazy();
+            .authenticator
+            .channel(address)
+            .map_err(BootstrapError::PeerAddress)?;
         let mut client = PeerClient::new(channel);
         let lines = LogRateLimiter::default();
         for attempt in 1_u32.. {
-            match client.found(self.introduction(peer)).await {
+            let mut request = tonic::Request::new(self.introduction(peer));
+            request.set_timeout(TIMEOUT);
+            match client.found(request).await {
                 Ok(answer) => return Ok(answer.into_inner()),
+                Err(status) if ProofError::of(&status) == Some(ProofError::WrongToken) => {
+                    return Err(BootstrapError::Refused(format!(
+                        "node {peer} has another token: {SAME_TOKEN}"
+                    )));
+                }
                 Err(status) if is_final(&status) => {
                     return Err(BootstrapError::Refused(status.message().to_owned()));
                 }
-                Err(status) => match likely_tls_error(&status, self.credentials.are_there()) {
-                    Some(why) if lines.lets_through(&why) => {
-                        tracing::warn!(
-                            peer,
-                            address,
-                            why,
-                            "TLS handshake with an initial member failed"
-                        );
+                Err(status) => {
+                    match likely_tls_error(&status, self.authenticator.credentials.are_there()) {
+                        Some(why) if lines.lets_through(&why) => {
+                            tracing::warn!(
+                                peer,
+                                address,
+                                why,
+                                "TLS handshake with an initial member failed"
+                            );
+                        }
+                        None if attempt % TRIES_A_REPORT == 0 => {
+                            tracing::info!(
+                                peer,
+                                address,
+                                why = status.message(),
+                                "waiting for an initial member before the cluster is created"
+                            );
+                        }
+                        _ => {}
                     }
-                    None if attempt % TRIES_A_REPORT == 0 => {
-                        tracing::info!(peer, address, %status, "waiting for an initial member before the cluster is created");
-                    }
-                    _ => {}
-                },
+                }
             }
             tokio::time::sleep(PAUSE).await;
         }
@@ -128,7 +154,7 @@ fn introduction(
     identity: &Identity,
     to: NodeId,
     founders: BTreeSet<NodeId>,
-    token: Option<&Token>,
+    api: Api,
 ) -> pb::Founder {
     pb::Founder {
         name: identity.name.clone(),
@@ -138,8 +164,14 @@ fn introduction(
         format: VERSION.into(),
         incarnation: number(identity.incarnation),
         share: number(identity.share),
-        token: token.map_or(String::new(), |token| token.as_str().to_owned()),
+        api_version: api.name().to_owned(),
     }
+}
+
+/// Returns the first half of the SHA-256 hash of a share.
+fn hash(share: &[u8]) -> u128 {
+    let digest = ring::digest::digest(&ring::digest::SHA256, share);
+    bytes::Buf::get_u128(&mut digest.as_ref())
 }
 
 /// Returns whether a request that failed with `status` would fail again in the same way.
@@ -153,7 +185,7 @@ fn is_final(status: &Status) -> bool {
     )
 }
 
-/// Answers the request of another node that wants to create a cluster together with this node. `given` is the token that this node was
+/// Answers the request of another node that wants to create a cluster together with this node. `api` is the API version that this node was
 /// started with, and `founders` are the initial members that this node expects.
 ///
 /// # Errors
@@ -161,7 +193,7 @@ fn is_final(status: &Status) -> bool {
 pub(crate) fn answer(
     own: &Identity,
     founders: &BTreeSet<NodeId>,
-    given: Option<&Token>,
+    api: Api,
     asked: &pb::Founder,
 ) -> Result<pb::Founder, Status> {
     let from = asked.from;
@@ -179,11 +211,6 @@ pub(crate) fn answer(
         );
         return Err(Status::permission_denied(message));
     }
-    if given.is_some_and(|token| !token.matches(&asked.token)) {
-        return Err(Status::unauthenticated(
-            "start all initial members with the same --token-file",
-        ));
-    }
     if asked.format != u32::from(VERSION) {
         let message = format!(
             "node {} runs another version of kvs-node; run the same version on all initial members",
@@ -194,20 +221,28 @@ pub(crate) fn answer(
     let drawn = read_number(&asked.incarnation)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     if own.cluster.is_some() {
-        if own.founders.get(&from) != Some(&drawn) {
+        if own.founders.get(&from) != Some(&drawn)
+            || own.share_hashes.get(&from) != Some(&hash(&asked.share))
+        {
             return Err(Status::failed_precondition(format!(
                 "the cluster already exists, and node {} does not recognize the data directory of node {from}; if node {from} lost its directory, \
                  remove node {from} from the cluster, and start a node with a new id and --join",
                 own.node
             )));
         }
+    } else if asked.api_version != api.name() {
+        return Err(Status::failed_precondition(format!(
+            "node {} has --api-version {}: start all initial members with the same value",
+            own.node,
+            api.name()
+        )));
     } else if !asked.founders.iter().eq(founders) {
         return Err(Status::failed_precondition(format!(
             "node {} expects the initial members {founders:?}, but node {from} expects {:?}: on every initial member, --id and --peer together must name the same nodes",
             own.node, asked.founders
         )));
     }
-    let mut answer = introduction(own, from, founders.clone(), None);
+    let mut answer = introduction(own, from, founders.clone(), api);
     answer.founders.clear();
     Ok(answer)
 }
@@ -221,14 +256,14 @@ mod tests {
         Bootstrap {
             identity: Identity::new("c", node).unwrap(),
             peers: others.map(|peer| (peer, String::new())).collect(),
-            token: None,
-            credentials: Credentials::default(),
+            authenticator: Authenticator::default(),
+            api: Api::V2,
         }
     }
 
     fn ask(of: &Bootstrap, by: &Bootstrap) -> Result<pb::Founder, Code> {
         let asked = by.introduction(of.identity.node);
-        let answered = answer(&of.identity, &of.founders(), of.token.as_ref(), &asked);
+        let answered = answer(&of.identity, &of.founders(), of.api, &asked);
         answered.map_err(|status| status.code())
     }
 
@@ -241,6 +276,7 @@ mod tests {
             one.identity.incarnation
         );
         one.identity.cluster = Some(9);
+        one.identity.share_hashes = [(2, hash(&number(two.identity.share)))].into();
         one.identity.founders = [(2, two.identity.incarnation)].into();
         assert!(ask(&one, &two).is_ok());
     }
@@ -249,6 +285,7 @@ mod tests {
     fn initial_member_cannot_rejoin_with_a_new_data_directory() {
         let (mut one, two) = (founding(1), founding(2));
         one.identity.cluster = Some(9);
+        one.identity.share_hashes = [(2, hash(&number(two.identity.share)))].into();
         one.identity.founders = [(2, two.identity.incarnation)].into();
         assert_eq!(ask(&one, &founding(2)), Err(Code::FailedPrecondition));
     }
@@ -262,17 +299,29 @@ mod tests {
         let mut fewer = founding(2);
         fewer.peers.remove(&3);
         assert_eq!(ask(&one, &fewer), Err(Code::FailedPrecondition));
-        let guarded = Bootstrap {
-            token: Some(Token::of(4)),
+        let raw = Bootstrap {
+            api: Api::V1Raw,
             ..founding(1)
         };
-        assert_eq!(ask(&guarded, &founding(2)), Err(Code::Unauthenticated));
+        assert_eq!(ask(&raw, &founding(2)), Err(Code::FailedPrecondition));
         let mut asked = founding(2).introduction(1);
         asked.format += 1;
-        let answered = answer(&one.identity, &one.founders(), None, &asked);
+        let answered = answer(&one.identity, &one.founders(), one.api, &asked);
         assert_eq!(answered.unwrap_err().code(), Code::FailedPrecondition);
         let asked = founding(2).introduction(3);
-        let answered = answer(&one.identity, &one.founders(), None, &asked);
+        let answered = answer(&one.identity, &one.founders(), one.api, &asked);
         assert_eq!(answered.unwrap_err().code(), Code::InvalidArgument);
+    }
+
+    #[test]
+    fn incarnation_from_a_backup_does_not_reveal_a_share() {
+        let (mut one, thief) = (founding(1), founding(2));
+        one.identity.cluster = Some(9);
+        one.identity.founders = [(2, thief.identity.incarnation)].into();
+        // Release 0.1 stored no hashes.
+        for hashes in [[].into(), [(2, hash(&number(7)))].into()] {
+            one.identity.share_hashes = hashes;
+            assert_eq!(ask(&one, &thief), Err(Code::FailedPrecondition));
+        }
     }
 }

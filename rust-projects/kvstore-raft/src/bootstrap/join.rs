@@ -8,6 +8,7 @@ use replica::Member;
 use super::BootstrapError;
 use super::initial_members::Bootstrap;
 use crate::base::admin_client::{AdminError, Operator};
+use crate::base::authentication::Authenticator;
 use crate::base::config::Config;
 use crate::base::peer_protocol::{number, read_number};
 use crate::base::tls::Credentials;
@@ -29,9 +30,9 @@ const PAUSE: Duration = Duration::from_millis(200);
 pub(crate) async fn bootstrap_or_join(
     config: &Config,
     identity: Identity,
-    given: Option<Token>,
-    credentials: &Credentials,
+    authenticator: &Authenticator,
 ) -> Result<(Identity, Token), BootstrapError> {
+    let (given, credentials) = (authenticator.token().cloned(), &authenticator.credentials);
     let is_new = identity.cluster.is_none();
     let (identity, token) = match (is_new, &config.join) {
         (false, _) => {
@@ -53,8 +54,8 @@ pub(crate) async fn bootstrap_or_join(
             let founding = Bootstrap {
                 identity,
                 peers: config.peers(),
-                token: given,
-                credentials: credentials.clone(),
+                authenticator: authenticator.clone(),
+                api: config.api,
             };
             let (mut identity, token) = founding.found().await?;
             identity.places = config.peers();
@@ -129,7 +130,8 @@ async fn join(
     });
     let began = Instant::now();
     let let_in = loop {
-        let mut operator = Operator::new(addr.to_owned(), Some(token.clone()), credentials.clone());
+        let mut operator = Operator::new(addr.to_owned(), Some(token.clone()), credentials.clone())
+            .allow_old_nodes(config.access.allow_old_nodes);
         match operator.order(add.clone()).await {
             Ok(let_in) => break let_in,
             Err(AdminError::Unreachable { .. } | AdminError::NotNow(_))
@@ -143,10 +145,13 @@ async fn join(
     let places = let_in
         .places
         .into_iter()
-        .filter(|place| place.node != identity.node)
+        .filter(|place| {
+            place.node != identity.node && credentials.endpoint(&place.peer_addr).is_ok()
+        })
         .map(|place| (place.node, place.peer_addr));
     Ok(Identity {
         places: places.collect(),
+        allows_old_nodes: !let_in.requires_proof,
         cluster: Some(cluster),
         ..identity
     })

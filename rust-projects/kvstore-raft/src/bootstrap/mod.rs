@@ -40,3 +40,10 @@ pub enum BootstrapError {
     #[error(transparent)]
     DataDir(#[from] DataDirError),
 }
+
+impl BootstrapError {
+    /// Returns true if this node tried to join a cluster, and the cluster has certainly not added it.
+    pub(crate) fn is_refused_join(&self) -> bool {
+        matches!(self, Self::Join(error) if !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. }))
+    }
+}

@@ -1,18 +1,19 @@
 //! The identity of the node that owns a data directory. It is stored in the file `NODE`.
 //!
 //! ```text
-//!   keyproof-node 1
+//!   keyproof-node 2            1 if release 0.1 created the cluster, until the cluster is upgraded
 //!   name keyproof              name of the cluster
 //!   node 1
 //!   incarnation 9c0f...        random number of this data directory; every new directory gets another one
 //!   share 51aa...              this founder's share of the token
 //!   founder 2 77b1...          another founder and its incarnation
+//!   share-hash 2 c4e0...       another founder and the hash of its share
 //!   place 1 127.0.0.1:2379     peer address of another member when this node became a member
 //!   cluster 03d2...            the cluster's id, computed from all founders' incarnations; missing until the cluster exists
 //! ```
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use raft::NodeId;
 use storage::file::{FileSystem, RealFs};
@@ -25,7 +26,8 @@ use crate::base::token::{random, write_private};
 const FILE: &str = "NODE";
 /// The default name of a new cluster.
 const DEFAULT_CLUSTER: &str = "keyproof";
-const MAGIC: &str = "keyproof-node 1";
+const MAGIC: &str = "keyproof-node 2";
+const MAGIC_0_1: &str = "keyproof-node 1";
 
 /// The content of the file `NODE`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,6 +39,10 @@ pub(crate) struct Identity {
     /// For each initial member of the cluster, including this node, the random id of its data directory; empty if this node joined an
     /// existing cluster.
     pub(crate) founders: BTreeMap<NodeId, u128>,
+    /// For each other initial member, the hash of its share of the token; empty if release 0.1 created the cluster.
+    pub(crate) share_hashes: BTreeMap<NodeId, u128>,
+    /// True if the cluster may still have members of release 0.1, which cannot prove that they know the token.
+    pub(crate) allows_old_nodes: bool,
     /// Peer addresses of the other members when this node became a member.
     pub(crate) places: BTreeMap<NodeId, String>,
     /// The cluster's id; `None` until this node and the other initial members have created the cluster, or until an existing cluster has
@@ -44,14 +50,46 @@ pub(crate) struct Identity {
     pub(crate) cluster: Option<u128>,
 }
 
+/// The lock of a data directory, and the files and directories that this start has created.
+pub(crate) struct Claim {
+    _lock: Box<dyn Send>,
+    /// Each path comes before its parent.
+    created: Vec<PathBuf>,
+}
+
+impl Claim {
+    /// Locks the data directory and returns its identity. Creates both if they are missing.
+    ///
+    /// # Errors
+    /// The directory is in use, or belongs to another node, cluster or program; I/O errors.
+    pub(crate) fn new(config: &Config) -> Result<(Self, Identity), DataDirError> {
+        let dir = &config.data_dir;
+        let files = [FILE, "LOCK"].map(|name| dir.join(name));
+        let paths = files.into_iter().chain(dir.ancestors().map(Path::to_owned));
+        let created = paths
+            .filter(|path| matches!(path.try_exists(), Ok(false)))
+            .collect();
+        RealFs.create_dir_all(dir)?;
+        let _lock = Box::new(RealFs.lock_dir(dir)?);
+        Ok((Self { _lock, created }, Identity::claim(config)?))
+    }
+
+    /// Removes what [`Self::new`] has created. Directories that are not empty stay.
+    pub(crate) fn undo(&self) {
+        for path in &self.created {
+            // The caller reports a more important error.
+            let _ = std::fs::remove_file(path).or_else(|_| std::fs::remove_dir(path));
+        }
+    }
+}
+
 impl Identity {
     /// Reads the identity of the data directory, or creates one in an empty directory.
     ///
     /// # Errors
     /// The directory belongs to another node, cluster or program; I/O errors.
-    pub(crate) fn claim(config: &Config) -> Result<Self, DataDirError> {
+    fn claim(config: &Config) -> Result<Self, DataDirError> {
         let dir = &config.data_dir;
-        RealFs.create_dir_all(dir)?;
         let Some(found) = Self::read(dir)? else {
             if storage::Identity::read(&RealFs, dir)?.is_some() {
                 return Err(DataDirError::ServerData(dir.clone()));
@@ -123,7 +161,12 @@ impl Identity {
 
     fn text(&self) -> String {
         let mut lines = vec![
-            MAGIC.to_owned(),
+            if self.allows_old_nodes {
+                MAGIC_0_1
+            } else {
+                MAGIC
+            }
+            .to_owned(),
             format!("name {}", self.name),
             format!("node {}", self.node),
             format!("incarnation {:032x}", self.incarnation),
@@ -131,6 +174,8 @@ impl Identity {
         ];
         let founders = self.founders.iter();
         lines.extend(founders.map(|(node, drawn)| format!("founder {node} {drawn:032x}")));
+        let hashes = self.share_hashes.iter();
+        lines.extend(hashes.map(|(node, hash)| format!("share-hash {node} {hash:032x}")));
         let places = self.places.iter();
         lines.extend(places.map(|(node, place)| format!("place {node} {place}")));
         lines.extend(
@@ -143,8 +188,10 @@ impl Identity {
     fn parse(text: &str) -> Option<Self> {
         let mut lines = text.lines();
         let mut identity = Self::default();
-        if lines.next()? != MAGIC {
-            return None;
+        match lines.next()? {
+            MAGIC => {}
+            MAGIC_0_1 => identity.allows_old_nodes = true,
+            _ => return None,
         }
         let hex = |text| u128::from_str_radix(text, 16).ok();
         for line in lines {
@@ -158,6 +205,10 @@ impl Identity {
                 "founder" => {
                     let (node, drawn) = rest.split_once(' ')?;
                     identity.founders.insert(node.parse().ok()?, hex(drawn)?);
+                }
+                "share-hash" => {
+                    let (node, hash) = rest.split_once(' ')?;
+                    identity.share_hashes.insert(node.parse().ok()?, hex(hash)?);
                 }
                 "place" => {
                     let (node, place) = rest.split_once(' ')?;
@@ -186,6 +237,7 @@ mod tests {
             name: "a name".to_owned(),
             founders: [(1, 5), (2, 1 << 127)].into(),
             places: [(3, "[::1]:2379".to_owned())].into(),
+            share_hashes: [(1, 9)].into(),
             cluster: Some(7),
             ..Identity::new("", 2).unwrap()
         };
@@ -194,7 +246,7 @@ mod tests {
         for other in [
             "",
             "cluster keyproof node 1\n",
-            "keyproof-node 2\n",
+            &text.replace(MAGIC, "keyproof-node 3"),
             "keyproof-node 1\nnode 1\n",
             &text.replace("share", "shore"),
         ] {

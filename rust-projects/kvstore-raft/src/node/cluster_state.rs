@@ -7,8 +7,8 @@ use raft::{NodeId, Term};
 use replica::{Region, Registry};
 use tokio::sync::watch;
 
-use crate::base::config::Api;
-use crate::base::tls::Credentials;
+use crate::base::authentication::Authenticator;
+use crate::base::config::{Api, CommonSettings};
 use crate::base::token::Token;
 use crate::data_dir::identity::Identity;
 
@@ -18,16 +18,14 @@ pub(crate) struct ClusterState {
     pub(crate) identity: Identity,
     /// The cluster's id in hexadecimal; empty until this node belongs to a cluster.
     pub(crate) cluster: String,
-    /// The cluster's token; `None` until the cluster exists.
-    pub(crate) token: Option<Token>,
+    /// The token and the certificates for connections with other nodes and operators.
+    pub(crate) authenticator: Authenticator,
+    /// The options that must be the same on all nodes.
+    pub(crate) settings: CommonSettings,
     pub(crate) registry: Arc<Registry>,
     pub(crate) standing: Leadership,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
-    /// The token of `--token-file`, if the operator gave one.
-    pub(crate) given: Option<Token>,
-    /// Certificates for connections with other nodes.
-    pub(crate) credentials: Credentials,
     /// TiKV API version that a new cluster gets if this node is its first leader.
     pub(crate) api: Api,
 }
@@ -61,7 +59,9 @@ impl Shared {
         self.0.send_modify(|view| {
             view.cluster = identity.cluster_text();
             view.identity = identity.clone();
-            view.token = Some(token.clone());
+            view.authenticator.set_token(token.clone(), None);
+            view.authenticator
+                .allow_old_nodes(identity.allows_old_nodes);
         });
     }
 

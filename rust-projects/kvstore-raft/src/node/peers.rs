@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use prost::Message as _;
 use proto::peer as pb;
@@ -21,10 +21,12 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::snapshots;
-use crate::base::handshake::{LogRateLimiter, likely_tls_error};
-use crate::base::http_listener::Connection;
+use crate::base::authentication::{Authenticator, ProofError};
+use crate::base::config::CommonSettings;
+use crate::base::connections::Connection;
+use crate::base::handshake::{LogRateLimiter, distrust};
 use crate::base::peer_protocol as convert;
-use crate::base::tls::{AddressError, Credentials};
+use crate::base::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
 use crate::data_dir::engines::StateDirs;
 use crate::node::cluster_state::Shared;
@@ -42,12 +44,12 @@ const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into a message, so requests are limited to 16 MiB and changes of TiKV's clients
 /// to three quarters of this size.
 pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;
-/// If a stream to a peer ends within this time after it was opened, the peer has probably refused the stream.
-const AT_ONCE: Duration = Duration::from_secs(2);
 /// Pause between two attempts to reach a peer.
 const PAUSE: Duration = Duration::from_millis(100);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was removed from the cluster.
 const REMOVED: &str = "removed";
+/// gRPC metadata key of the [`CommonSettings`] of a node that opens a stream of messages.
+const SETTINGS: &str = "settings";
 
 /// The connections to all peers.
 pub(crate) struct Peers {
@@ -59,7 +61,8 @@ pub(crate) struct Peers {
     /// Peers whose address was set with `--peer`. This address is used instead of the one that the peer announces, for example to connect
     /// through a proxy.
     given: BTreeSet<NodeId>,
-    credentials: Credentials,
+    authenticator: Authenticator,
+    settings: CommonSettings,
 }
 
 /// A message for a peer. If it is a client's forwarded request, it also holds a part of the quota for forwarded requests until it is passed
@@ -85,7 +88,8 @@ impl Peers {
         inbox: NodeHandle,
         places: &BTreeMap<NodeId, String>,
         given: &BTreeMap<NodeId, String>,
-        credentials: Credentials,
+        authenticator: Authenticator,
+        settings: CommonSettings,
     ) -> Result<Self, AddressError> {
         let mut peers = Self {
             cluster: cluster.to_owned(),
@@ -94,7 +98,8 @@ impl Peers {
             inbox,
             links: BTreeMap::new(),
             given: given.keys().copied().collect(),
-            credentials,
+            authenticator,
+            settings,
         };
         for (&peer, address) in places.iter().chain(given) {
             peers.link(peer, address)?;
@@ -103,16 +108,15 @@ impl Peers {
     }
 
     fn link(&mut self, peer: NodeId, address: &str) -> Result<(), AddressError> {
-        let endpoint = self.credentials.endpoint(address)?;
         let _in_runtime = self.runtime.enter();
-        let channel = endpoint.connect_lazy();
+        let channel = self.authenticator.channel(address)?;
         let (queue, receiver) = mpsc::channel(QUEUE);
         tokio::spawn(keep_sending(
             peer,
             channel.clone(),
             receiver,
             self.inbox.clone(),
-            self.credentials.are_there(),
+            self.settings.clone(),
         ));
         let link = Link {
             address: address.to_owned(),
@@ -225,13 +229,16 @@ async fn keep_sending(
     channel: Channel,
     mut queue: mpsc::Receiver<Queued>,
     inbox: NodeHandle,
-    shows_certificate: bool,
+    settings: CommonSettings,
 ) {
     let lines = LogRateLimiter::default();
     while let Some(first) = queue.recv().await {
         let (stream, receiver) = mpsc::channel(STREAM_QUEUE);
         let mut client = client(channel.clone());
-        let began = Instant::now();
+        let mut request = Request::new(ReceiverStream::new(receiver));
+        if let Ok(settings) = settings.0.parse() {
+            request.metadata_mut().insert(SETTINGS, settings);
+        }
         let forward = async {
             let mut next = Some(first);
             while let Some((message, _place)) = next {
@@ -242,11 +249,11 @@ async fn keep_sending(
             }
         };
         tokio::select! {
-            ended = client.messages(ReceiverStream::new(receiver)) => {
+            ended = client.messages(request) => {
                 if let Err(status) = ended {
                     tracing::debug!(%status, "the stream to a peer ended");
-                    let why = likely_tls_error(&status, shows_certificate);
-                    let why = why.filter(|_| began.elapsed() < AT_ONCE);
+                    let proof = ProofError::of(&status).filter(|&error| error != ProofError::NoTokenYet);
+                    let why = distrust(&status).or(proof.map(|error| error.to_string()));
                     if let Some(why) = why.filter(|why| lines.lets_through(why)) {
                         tracing::warn!(peer, why, "TLS handshake with a peer failed");
                     }
@@ -272,6 +279,7 @@ pub(crate) struct Service {
     states: Weak<OnceLock<StateDirs>>,
     /// Held while a snapshot is received, so that the node receives only one at a time.
     turn: tokio::sync::Mutex<()>,
+    lines: LogRateLimiter,
 }
 
 impl Service {
@@ -285,6 +293,7 @@ impl Service {
             inbox,
             states: Arc::downgrade(states),
             turn: tokio::sync::Mutex::new(()),
+            lines: LogRateLimiter::default(),
         }
     }
 
@@ -294,8 +303,34 @@ impl Service {
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
     }
 
-    fn accept(&self, message: pb::Message) -> Result<(NodeId, PeerMessage), Status> {
+    /// Logs the options in which a peer differs from this node.
+    fn compare_settings(&self, peer: NodeId, of_peer: &str) {
+        let own = self.shared.look().settings.clone();
+        for [option, here, there] in own.differences(of_peer) {
+            if self.lines.lets_through(&format!("{peer} {option}")) {
+                tracing::warn!(
+                    peer,
+                    option,
+                    here,
+                    there,
+                    "another node has a different setting: use the same value on all nodes"
+                );
+            }
+        }
+    }
+
+    fn accept(
+        &self,
+        message: pb::Message,
+        connection: &Connection,
+    ) -> Result<(NodeId, PeerMessage), Status> {
         let view = self.shared.look();
+        // The listener has checked this when the stream began, but the cluster may have been upgraded since.
+        if !connection.knows_token() && !view.authenticator.allows_old_nodes() {
+            return Err(Status::unauthenticated(
+                "the sender has not proved that it knows the token",
+            ));
+        }
         if view.identity.cluster.is_none() {
             return Err(Status::unavailable(
                 "this node does not belong to a cluster yet",
@@ -319,8 +354,14 @@ impl Service {
             )));
         }
         let from = message.from;
+        if from == 0 || from == message.to {
+            return Err(Status::invalid_argument(format!(
+                "{from} is not the id of another node"
+            )));
+        }
         let message = convert::decode(message)
             .map_err(|error| Status::invalid_argument(error.to_string()))?;
+        connection.admit_member();
         Ok((from, message))
     }
 }
@@ -334,8 +375,12 @@ impl Peer for Service {
     async fn found(&self, request: Request<pb::Founder>) -> Result<Response<pb::Founder>, Status> {
         let view = self.shared.look();
         let asked = request.get_ref();
-        let given = view.given.as_ref();
-        founding::answer(&view.identity, &view.founders, given, asked).map(Response::new)
+        // A node has a token before the cluster exists only if the operator gave one.
+        let needs_token = view.identity.cluster.is_none() && view.authenticator.token().is_some();
+        if needs_token && !Connection::of(request.extensions()).knows_token() {
+            return Err(Status::unauthenticated(founding::SAME_TOKEN));
+        }
+        founding::answer(&view.identity, &view.founders, view.api, asked).map(Response::new)
     }
 
     async fn messages(
@@ -343,11 +388,14 @@ impl Peer for Service {
         request: Request<Streaming<pb::Message>>,
     ) -> Result<Response<pb::End>, Status> {
         let connection = Arc::clone(Connection::of(request.extensions()));
+        let mut settings = request.metadata().get(SETTINGS).cloned();
         let mut stream = request.into_inner();
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
-            let (from, message) = self.accept(message)?;
-            connection.admit_member();
+            let (from, message) = self.accept(message, &connection)?;
+            if let Some(settings) = settings.take() {
+                self.compare_settings(from, settings.to_str().unwrap_or_default());
+            }
             if !self.inbox.peer(from, message, bytes).await {
                 return Err(stopped());
             }
@@ -359,6 +407,7 @@ impl Peer for Service {
         &self,
         request: Request<Streaming<pb::Chunk>>,
     ) -> Result<Response<pb::End>, Status> {
+        let connection = Arc::clone(Connection::of(request.extensions()));
         let mut stream = request.into_inner();
         let first = stream.message().await?;
         let first = first.ok_or_else(|| Status::data_loss("the snapshot is empty"))?;
@@ -366,7 +415,7 @@ impl Peer for Service {
         let message = message.ok_or_else(|| {
             Status::invalid_argument("the first chunk of the snapshot has no Raft message")
         })?;
-        let (from, PeerMessage::Raft(envelope)) = self.accept(message)? else {
+        let (from, PeerMessage::Raft(envelope)) = self.accept(message, &connection)? else {
             return Err(Status::invalid_argument(
                 "the snapshot does not begin with a Raft message",
             ));
@@ -413,8 +462,16 @@ mod tests {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let places = [(3, "127.0.0.1:3".to_owned())].into();
         let (inbox, _) = NodeHandle::new();
-        let mut peers =
-            Peers::connect("", 1, inbox, &places, &given, Credentials::default()).unwrap();
+        let mut peers = Peers::connect(
+            "",
+            1,
+            inbox,
+            &places,
+            &given,
+            Authenticator::default(),
+            CommonSettings::default(),
+        )
+        .unwrap();
         peers.learn(&registry(&[
             (1, "127.0.0.1:71"),
             (2, "127.0.0.1:72"),
@@ -449,8 +506,16 @@ mod tests {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let (inbox, _incoming) = NodeHandle::new();
         let none = BTreeMap::new();
-        let mut peers =
-            Peers::connect("", 1, inbox, &none, &given, Credentials::default()).unwrap();
+        let mut peers = Peers::connect(
+            "",
+            1,
+            inbox,
+            &none,
+            &given,
+            Authenticator::default(),
+            CommonSettings::default(),
+        )
+        .unwrap();
         // No message leaves the queue during this test, because the test never yields to the runtime.
         let room = |count, bytes| Quota::new(Limit { count, bytes });
         let refusal = |attempt| {

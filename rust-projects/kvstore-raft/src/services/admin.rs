@@ -10,9 +10,10 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status};
 
-use crate::base::admin_client::{LEADER, TOKEN};
+use crate::base::admin_client::LEADER;
+use crate::base::authentication::ProofError;
 use crate::base::metrics::Consistency;
-use crate::base::peer_protocol::{format, number, read_number};
+use crate::base::peer_protocol::{checked_member, format, number, read_number};
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{NodeHandle, Report};
 use crate::node::snapshots::pieces;
@@ -30,23 +31,11 @@ impl AdminService {
         AdminServer::new(self)
     }
 
-    /// Checks the token of a request.
-    fn check<T>(&self, request: &Request<T>) -> Result<(), Status> {
-        let view = self.shared.look();
-        let Some(token) = &view.token else {
-            return Err(Status::unavailable(
-                "this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it",
-            ));
-        };
-        let given = request.metadata().get(TOKEN);
-        match given.and_then(|given| given.to_str().ok()) {
-            Some(given) if token.matches(given) => Ok(()),
-            Some(_) => Err(Status::unauthenticated(
-                "wrong token: `--token-file` must be the file TOKEN from a data directory of this cluster",
-            )),
-            None => Err(Status::unauthenticated(
-                "missing `--token-file`: pass the file TOKEN from any node's data directory",
-            )),
+    /// Returns an error until this node belongs to a cluster. The listener has already checked the token of each request.
+    fn check_membership(&self) -> Result<(), Status> {
+        match self.shared.look().identity.cluster {
+            Some(_) => Ok(()),
+            None => Err(Status::unavailable(ProofError::NoTokenYet.to_string())),
         }
     }
 
@@ -60,8 +49,8 @@ impl AdminService {
             Pb::Remove(node) => Order::Remove(node),
             Pb::Transfer(node) => Order::Transfer((node != 0).then_some(node)),
             Pb::Add(add) => {
-                let name = &self.shared.look().identity.name;
-                if !add.name.is_empty() && &add.name != name {
+                let name = self.shared.look().identity.name.clone();
+                if !add.name.is_empty() && add.name != name {
                     let message = format!(
                         "this is cluster `{name}`, not `{}`: check --cluster",
                         add.name
@@ -81,9 +70,14 @@ impl AdminService {
                 if add.node == 0 {
                     return Err(Status::invalid_argument("a node's id must be at least 1"));
                 }
-                let reached = self.shared.look().credentials.endpoint(&member.peer_addr);
+                let reached = self
+                    .shared
+                    .look()
+                    .authenticator
+                    .credentials
+                    .endpoint(&member.peer_addr);
                 reached.map_err(|error| Status::invalid_argument(error.to_string()))?;
-                Order::Add(add.node, member)
+                Order::Add(add.node, checked_member(member).map_err(broken)?)
             }
         })
     }
@@ -94,6 +88,7 @@ impl AdminService {
         pb::OrderReply {
             name: view.identity.name.clone(),
             cluster: number(view.identity.cluster.unwrap_or(0)),
+            requires_proof: !view.authenticator.allows_old_nodes(),
             places: members
                 .map(|(node, member)| pb::Place {
                     node,
@@ -165,9 +160,9 @@ fn members(report: &Report, registry: &Registry) -> Vec<pb::Member> {
 impl Admin for AdminService {
     async fn status(
         &self,
-        request: Request<pb::StatusRequest>,
+        _: Request<pb::StatusRequest>,
     ) -> Result<Response<pb::StatusReply>, Status> {
-        self.check(&request)?;
+        self.check_membership()?;
         let report = tokio::time::timeout(PATIENCE, self.inbox.report()).await;
         let Ok(Some(report)) = report else {
             return Err(Status::unavailable(
@@ -199,7 +194,7 @@ impl Admin for AdminService {
         &self,
         request: Request<pb::OrderRequest>,
     ) -> Result<Response<pb::OrderReply>, Status> {
-        self.check(&request)?;
+        self.check_membership()?;
         let order = self.order_of(request.into_inner())?;
         match self.inbox.order(order).await {
             Answer::Done(_) => Ok(Response::new(self.done())),
@@ -211,9 +206,9 @@ impl Admin for AdminService {
 
     async fn backup(
         &self,
-        request: Request<pb::BackupRequest>,
+        _: Request<pb::BackupRequest>,
     ) -> Result<Response<Self::BackupStream>, Status> {
-        self.check(&request)?;
+        self.check_membership()?;
         // Once an empty read is answered, this node has applied all writes that were acknowledged before the read.
         match self.inbox.ask(Vec::new(), Consistency::Read).await {
             Answer::Replies(_) => {}
@@ -224,9 +219,10 @@ impl Admin for AdminService {
             None => return Err(Status::unavailable("this node has stopped")),
         };
         let last = snapshot.meta.last;
+        let identity = self.shared.look().identity.clone();
         let head = pb::BackupHead {
-            name: self.shared.look().identity.name.clone(),
-            cluster: number(self.shared.look().identity.cluster.unwrap_or(0)),
+            name: identity.name,
+            cluster: number(identity.cluster.unwrap_or(0)),
             term: last.term,
             index: last.index,
             format: replica::FORMAT.into(),

@@ -166,6 +166,7 @@ fn events(page: &mut Page, metrics: &Metrics) {
     )
     .series(&[("outcome", "failed")], metrics.snapshots_failed.get());
     values! { page;
+        counter "kvs_token_failures_total" "Connections and requests that were refused because the token was wrong or missing." = metrics.token_failures.get();
         counter "kvs_elections_started_total" "Elections that this node started." = metrics.elections_started.get();
         counter "kvs_elections_won_total" "Elections that this node won." = metrics.elections_won.get();
         counter "kvs_leader_changes_total" "New leaders that this node has seen, including itself." = metrics.leader_changes.get();

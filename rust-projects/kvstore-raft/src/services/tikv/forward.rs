@@ -26,7 +26,12 @@ pub(super) async fn way(shared: &Shared, deadline: Instant) -> LeaderLocation {
         return LeaderLocation::Here;
     }
     let member = leader.and_then(|leader| view.registry.get(leader));
-    let endpoint = member.and_then(|member| view.credentials.endpoint(&member.peer_addr).ok());
+    let endpoint = member.and_then(|member| {
+        view.authenticator
+            .credentials
+            .endpoint(&member.peer_addr)
+            .ok()
+    });
     endpoint.map_or(LeaderLocation::Nowhere, |endpoint| {
         LeaderLocation::There(endpoint.connect_lazy())
     })

@@ -119,7 +119,7 @@ fn cluster_id(view: &ClusterState) -> u64 {
 }
 
 fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::Member {
-    let url = view.credentials.url(&known.peer_addr);
+    let url = view.authenticator.credentials.url(&known.peer_addr);
     pb::Member {
         name: format!("node-{node}"),
         member_id: node,

@@ -1,0 +1,325 @@
+//! Connections on which both sides prove that they know the cluster's token. Nodes and operators use them.
+//!
+//! # How it works
+//!
+//! ```text
+//!   client                                  server
+//!     <-- TLS 1.3, application protocol "keyproof-member" -->
+//!     <-- 1 byte: has the server a token yet?
+//!     HMAC(token, "client" + session secret) -->      twice: for the current and for the previous token
+//!     <-- HMAC(token, "server" + session secret)      or zeros, if the token is wrong
+//!     <-- HTTP/2 -->
+//! ```
+//!
+//! The session secret is the channel binding of RFC 9266. Nodes without certificates use TLS too, but do not check certificates.
+//!
+//! # What it guarantees
+//!
+//! The token is never sent. A proof is valid only in its own TLS session, so a program in the middle cannot replay or forward it. TLS
+//! protects all later messages. A program that has taken over the port of a node receives no messages.
+//!
+//! # Limits
+//!
+//! Such a program can test guesses of the token against the proof that it receives, so the token must be random. Nodes of release 0.1 know
+//! no proofs: see [`Authenticator::allow_old_nodes`].
+
+use std::error::Error;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+
+use hyper_util::rt::TokioIo;
+use ring::hmac;
+use rustls::ConnectionCommon;
+use rustls::pki_types::ServerName;
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+use tokio_rustls::{client, server};
+use tonic::Status;
+use tonic::transport::{Channel, Endpoint};
+
+use super::handshake::HANDSHAKE_TIMEOUT;
+use super::tls::{AddressError, CONNECT_TIMEOUT, Credentials, MEMBER_PROTOCOL, split_address};
+use super::token::Token;
+
+const PROOF_BYTES: usize = 32;
+const CLIENT: &[u8] = b"client";
+const SERVER: &[u8] = b"server";
+
+/// A byte stream with or without TLS.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<S: AsyncRead + AsyncWrite + Send + Unpin> Stream for S {}
+
+/// The reason why a server did not prove that it knows the token.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum ProofError {
+    #[error(
+        "wrong token: `--token-file` must be the file TOKEN from a data directory of this cluster"
+    )]
+    WrongToken,
+    #[error(
+        "the node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it"
+    )]
+    NoTokenYet,
+    #[error("the other side is a node of release 0.1, or another program")]
+    Unsupported,
+}
+
+impl ProofError {
+    /// Returns the error that made a request fail, if it is of this type.
+    pub(crate) fn of(status: &Status) -> Option<Self> {
+        std::iter::successors(status.source(), |&error| error.source())
+            .find_map(|error| error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref())
+            .copied()
+    }
+}
+
+impl From<ProofError> for io::Error {
+    fn from(error: ProofError) -> Self {
+        Self::other(error)
+    }
+}
+
+/// The certificates and tokens with which a node or an operator opens and accepts connections. Clones share their state.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Authenticator {
+    pub(crate) credentials: Credentials,
+    /// The current and the previous token. They are equal unless the operator is changing the token.
+    tokens: Arc<OnceLock<[Token; 2]>>,
+    allows_old_nodes: Arc<AtomicBool>,
+}
+
+impl Authenticator {
+    pub(crate) fn new(credentials: Credentials) -> Self {
+        Self {
+            credentials,
+            ..Self::default()
+        }
+    }
+
+    /// Sets the tokens. Only the first call has an effect.
+    pub(crate) fn set_token(&self, token: Token, previous: Option<Token>) {
+        self.tokens
+            .get_or_init(|| [token.clone(), previous.unwrap_or(token)]);
+    }
+
+    /// Returns the cluster's token; `None` if it is not known yet.
+    pub(crate) fn token(&self) -> Option<&Token> {
+        self.tokens.get().map(|[current, _]| current)
+    }
+
+    /// Allows or forbids connections without proofs, which nodes of release 0.1 need.
+    pub(crate) fn allow_old_nodes(&self, is_allowed: bool) {
+        self.allows_old_nodes.store(is_allowed, Ordering::Relaxed);
+    }
+
+    pub(crate) fn allows_old_nodes(&self) -> bool {
+        self.allows_old_nodes.load(Ordering::Relaxed)
+    }
+
+    /// Returns a channel to the node at `address`, which connects when it is used. If there is no token yet, the channel exchanges no
+    /// proofs. Must be called within a runtime.
+    ///
+    /// # Errors
+    /// [`AddressError`].
+    pub(crate) fn channel(&self, address: &str) -> Result<Channel, AddressError> {
+        let without_proofs = self.credentials.endpoint(address)?;
+        let Some(tokens) = self.tokens.get().cloned() else {
+            return Ok(without_proofs.connect_lazy());
+        };
+        let (host, port) = split_address(address)?;
+        let target = Arc::new((self.clone(), host, tokens));
+        let connector = tower::service_fn(move |_| {
+            let target = Arc::clone(&target);
+            async move {
+                let (this, host, tokens) = &*target;
+                let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, port, tokens)).await?;
+                stream.map(TokioIo::new)
+            }
+        });
+        // The connector ignores this URL. With `https`, tonic would add a second layer of TLS.
+        let endpoint =
+            Endpoint::from_static("http://localhost").origin(without_proofs.uri().clone());
+        Ok(endpoint.connect_with_connector_lazy(connector))
+    }
+
+    async fn connect(
+        &self,
+        host: &ServerName<'static>,
+        port: u16,
+        tokens: &[Token; 2],
+    ) -> io::Result<Box<dyn Stream>> {
+        let socket = connect_tcp(host, port).await?;
+        let has_certificates = self.credentials.are_there();
+        match self
+            .credentials
+            .connector()
+            .connect(host.clone(), socket)
+            .await
+        {
+            Ok(mut stream) if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) => {
+                prove(&mut stream, tokens).await?;
+                Ok(Box::new(stream))
+            }
+            Ok(stream) if self.allows_old_nodes() => Ok(Box::new(stream)),
+            Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
+            Err(_) if self.allows_old_nodes() => Ok(Box::new(connect_tcp(host, port).await?)),
+            _ => Err(ProofError::Unsupported.into()),
+        }
+    }
+
+    /// Exchanges the proofs as the server. Returns false if the client's token is wrong.
+    ///
+    /// # Errors
+    /// This node has no token yet; I/O errors.
+    pub(crate) async fn verify(
+        &self,
+        stream: &mut server::TlsStream<impl Stream>,
+    ) -> io::Result<bool> {
+        let tokens = self.tokens.get();
+        send(stream, &[tokens.is_some().into()]).await?;
+        let tokens = tokens.ok_or(ProofError::NoTokenYet)?;
+        let session = Session::of(stream.get_ref().1)?;
+        let mut proofs = [0; 2 * PROOF_BYTES];
+        stream.read_exact(&mut proofs).await?;
+        let token = proofs
+            .chunks(PROOF_BYTES)
+            .find_map(|proof| session.find_token(tokens, CLIENT, proof));
+        let reply = token.map_or(vec![0; PROOF_BYTES], |token| session.proof(token, SERVER));
+        // A wrong token must be reported even if the client has disconnected. Otherwise, the next write fails too.
+        let _ = send(stream, &reply).await;
+        Ok(token.is_some())
+    }
+}
+
+/// Exchanges the proofs as the client.
+async fn prove(stream: &mut client::TlsStream<impl Stream>, tokens: &[Token; 2]) -> io::Result<()> {
+    if stream.read_u8().await? == 0 {
+        return Err(ProofError::NoTokenYet.into());
+    }
+    let session = Session::of(stream.get_ref().1)?;
+    let proofs = tokens.each_ref().map(|token| session.proof(token, CLIENT));
+    send(stream, &proofs.concat()).await?;
+    let mut reply = [0; PROOF_BYTES];
+    stream.read_exact(&mut reply).await?;
+    session
+        .find_token(tokens, SERVER, &reply)
+        .ok_or(ProofError::WrongToken)?;
+    Ok(())
+}
+
+async fn connect_tcp(host: &ServerName<'_>, port: u16) -> io::Result<TcpStream> {
+    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect((&*host.to_str(), port))).await??;
+    socket.set_nodelay(true)?;
+    Ok(socket)
+}
+
+async fn send(stream: &mut impl Stream, bytes: &[u8]) -> io::Result<()> {
+    stream.write_all(bytes).await?;
+    stream.flush().await
+}
+
+/// Returns whether a handshake failed because the server answered in another protocol.
+fn is_not_tls(error: &io::Error) -> bool {
+    let cause = error.get_ref().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(rustls::Error::InvalidMessage(_)))
+}
+
+/// A secret that only the two ends of one TLS session know.
+struct Session([u8; 32]);
+
+impl Session {
+    fn of<Side>(tls: &ConnectionCommon<Side>) -> io::Result<Self> {
+        let secret = tls.export_keying_material([0; 32], b"EXPORTER-Channel-Binding", None);
+        secret.map(Self).map_err(io::Error::other)
+    }
+
+    fn proof(&self, token: &Token, side: &[u8]) -> Vec<u8> {
+        hmac::sign(&key(token), &[side, &self.0].concat())
+            .as_ref()
+            .to_vec()
+    }
+
+    /// Returns the token with which `side` has made `proof`. Compares in constant time.
+    fn find_token<'a>(&self, tokens: &'a [Token], side: &[u8], proof: &[u8]) -> Option<&'a Token> {
+        let message = [side, &self.0].concat();
+        tokens
+            .iter()
+            .find(|token| hmac::verify(&key(token), &message, proof).is_ok())
+    }
+}
+
+fn key(token: &Token) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, token.as_str().as_bytes())
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::io::DuplexStream;
+
+    use super::*;
+
+    async fn session() -> (
+        client::TlsStream<DuplexStream>,
+        server::TlsStream<DuplexStream>,
+    ) {
+        let (near, far) = tokio::io::duplex(1 << 16);
+        let credentials = Credentials::default();
+        let client = credentials
+            .connector()
+            .connect("localhost".try_into().unwrap(), near);
+        tokio::try_join!(client, credentials.acceptor().accept(far)).unwrap()
+    }
+
+    fn node([current, previous]: [u128; 2]) -> Authenticator {
+        let node = Authenticator::default();
+        node.set_token(Token::of(current), Some(Token::of(previous)));
+        node
+    }
+
+    #[tokio::test]
+    async fn both_sides_need_a_common_token() {
+        for (of_client, of_server, expected) in [
+            ([1, 1], [1, 1], true),
+            ([2, 1], [1, 1], true),
+            ([1, 1], [2, 1], true),
+            ([1, 2], [3, 4], false),
+        ] {
+            let (mut client, mut server) = session().await;
+            let (tokens, node) = (of_client.map(Token::of), node(of_server));
+            let (proved, verified) =
+                tokio::join!(prove(&mut client, &tokens), node.verify(&mut server));
+            assert_eq!((proved.is_ok(), verified.unwrap()), (expected, expected));
+        }
+    }
+
+    #[tokio::test]
+    async fn proof_forwarded_to_another_session_is_refused() {
+        let (mut client, mut from_client) = session().await;
+        let (mut to_server, mut server) = session().await;
+        tokio::spawn(async move {
+            tokio::io::copy_bidirectional(&mut from_client, &mut to_server).await
+        });
+        let (tokens, node) = ([1, 1].map(Token::of), node([1, 1]));
+        let (proved, verified) =
+            tokio::join!(prove(&mut client, &tokens), node.verify(&mut server));
+        assert!(proved.is_err() && !verified.unwrap());
+    }
+
+    #[tokio::test]
+    async fn client_refuses_its_own_proof_as_the_reply() {
+        let (mut client, mut server) = session().await;
+        let echo = async {
+            let mut proof = [0; PROOF_BYTES];
+            send(&mut server, &[1]).await.unwrap();
+            server.read_exact(&mut proof).await.unwrap();
+            send(&mut server, &proof).await.unwrap();
+        };
+        let tokens = [1, 1].map(Token::of);
+        tokio::join!(prove(&mut client, &tokens), echo)
+            .0
+            .unwrap_err();
+    }
+}

@@ -1,0 +1,454 @@
+//! The connections of an HTTP listener, and the limits on their number and their memory.
+//!
+//! A new connection is *pending* until it has sent the headers of a request. Then it is *admitted*. Clients can be admitted to half of the
+//! listener's connections, and a further quarter is reserved for the members of the cluster. Pending connections use all that is left. The
+//! listener closes a pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member can always connect,
+//! however many connections other programs keep open.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker, ready};
+use std::time::Duration;
+
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::net::TcpStream;
+use tokio::time::{self, Instant, Sleep};
+
+use crate::base::handshake::LogRateLimiter;
+
+/// Maximum time for which a connection is pending.
+const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
+/// A connection that receives nothing is closed after this time, or at the latest after twice this time. gRPC clients answer pings,
+/// so their connections stay open.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// The connections of one listener.
+pub(super) struct Table {
+    max_connections: usize,
+    /// Bytes of all [`Reservation`]s.
+    memory: AtomicUsize,
+    open: Mutex<Open>,
+    lines: LogRateLimiter,
+}
+
+#[derive(Default)]
+struct Open {
+    /// The pending connections, the oldest first.
+    pending: Vec<Arc<Connection>>,
+    admitted: Vec<Arc<Connection>>,
+}
+
+impl Open {
+    /// Closes the oldest pending connection of the IP address that has the most. So a flood from one machine closes only its own connections.
+    fn make_room(&mut self) {
+        let mut by_address = BTreeMap::<IpAddr, (usize, Reverse<usize>)>::new();
+        for (index, connection) in self.pending.iter().enumerate() {
+            let (count, _) = by_address
+                .entry(connection.from.ip())
+                .or_insert((0, Reverse(index)));
+            *count += 1;
+        }
+        if let Some((_, Reverse(oldest))) = by_address.into_values().max() {
+            self.pending.remove(oldest).close();
+        }
+    }
+}
+
+/// Removes a connection from a list, and returns it if it was there.
+fn remove(list: &mut Vec<Arc<Connection>>, connection: &Connection) -> Option<Arc<Connection>> {
+    let index = list
+        .iter()
+        .rposition(|other| std::ptr::eq(&**other, connection))?;
+    Some(list.remove(index))
+}
+
+impl Table {
+    pub(super) fn new(max_connections: usize) -> Arc<Self> {
+        Arc::new(Self {
+            max_connections,
+            memory: AtomicUsize::new(0),
+            open: Mutex::default(),
+            lines: LogRateLimiter::default(),
+        })
+    }
+
+    /// Adds a pending connection, and closes another one if the table is full.
+    pub(super) fn open(
+        self: &Arc<Self>,
+        stream: TcpStream,
+        from: SocketAddr,
+        now: Instant,
+    ) -> Socket {
+        // If this fails, replies are only slower.
+        let _ = stream.set_nodelay(true);
+        let connection = Arc::new(Connection {
+            table: Arc::clone(self),
+            from,
+            opened: now,
+            is_admitted: AtomicBool::new(false),
+            knows_token: AtomicBool::new(false),
+            memory: AtomicUsize::new(0),
+            stream: Mutex::new(Some((stream, Waker::noop().clone()))),
+        });
+        let mut open = lock(&self.open);
+        open.pending.push(Arc::clone(&connection));
+        if open.admitted.len() + open.pending.len() > self.max_connections {
+            open.make_room();
+        }
+        Socket {
+            connection,
+            silence: Box::pin(time::sleep(SILENCE_TIMEOUT)),
+            has_received: false,
+        }
+    }
+
+    /// Closes connections that use more memory than `asking`, the largest first, until the rest uses at most `max_bytes`. Returns false if
+    /// that is not enough.
+    fn free_memory(&self, asking: &Connection, max_bytes: usize) -> bool {
+        if self.lines.lets_through("memory") {
+            tracing::warn!(from = %asking.from, "TiKV and HTTP clients use too much memory, so requests are refused: check these clients, or raise --max-client-memory-mib");
+        }
+        let open = lock(&self.open);
+        let mut users: Vec<_> = open
+            .pending
+            .iter()
+            .chain(&open.admitted)
+            .filter(|connection| lock(&connection.stream).is_some())
+            .map(|connection| (connection.memory.load(Ordering::Relaxed), connection))
+            .collect();
+        users.sort_unstable_by_key(|&(bytes, _)| bytes);
+        let mut used: usize = users.iter().map(|(bytes, _)| bytes).sum();
+        let own = asking.memory.load(Ordering::Relaxed);
+        while used > max_bytes
+            && let Some((bytes, largest)) = users.pop_if(|(bytes, _)| *bytes > own)
+        {
+            largest.close();
+            used -= bytes;
+        }
+        used <= max_bytes && lock(&asking.stream).is_some()
+    }
+
+    /// Closes the connections that have been pending for too long.
+    pub(super) fn close_overdue(&self, now: Instant) {
+        let pending = &mut lock(&self.open).pending;
+        let overdue =
+            pending.partition_point(|connection| connection.opened + PENDING_TIMEOUT <= now);
+        for connection in pending.drain(..overdue) {
+            connection.close();
+        }
+    }
+}
+
+/// A connection that any task can admit or close.
+pub(crate) struct Connection {
+    table: Arc<Table>,
+    pub(crate) from: SocketAddr,
+    opened: Instant,
+    /// Changes only while the table is locked.
+    is_admitted: AtomicBool,
+    knows_token: AtomicBool,
+    /// Bytes of this connection's [`Reservation`]s.
+    memory: AtomicUsize,
+    /// The stream, and the task that waits for it; `None` once the connection is closed.
+    stream: Mutex<Option<(TcpStream, Waker)>>,
+}
+
+impl Connection {
+    /// Returns the connection of the request with these extensions.
+    pub(crate) fn of(extensions: &tonic::Extensions) -> &Arc<Self> {
+        extensions
+            .get()
+            .expect("the listener adds the connection to each request")
+    }
+
+    pub(super) fn admit_client(&self) {
+        self.admit(self.table.max_connections / 2);
+    }
+
+    /// Records that the other side has proved that it knows the cluster's token.
+    pub(super) fn set_knows_token(&self) {
+        self.knows_token.store(true, Ordering::Relaxed);
+        self.admit_member();
+    }
+
+    /// Returns whether the other side has proved that it knows the cluster's token.
+    pub(crate) fn knows_token(&self) -> bool {
+        self.knows_token.load(Ordering::Relaxed)
+    }
+
+    /// Admits the connection of a member, even if clients use all their connections.
+    pub(crate) fn admit_member(&self) {
+        self.admit(self.table.max_connections * 3 / 4);
+    }
+
+    fn admit(&self, max_admitted: usize) {
+        if self.is_admitted.load(Ordering::Relaxed) {
+            return;
+        }
+        let mut open = lock(&self.table.open);
+        if open.admitted.len() >= max_admitted {
+            drop(open);
+            if self.table.lines.lets_through("full") {
+                tracing::warn!(from = %self.from, "too many connections are open: new connections of clients are closed after a few seconds");
+            }
+        } else if let Some(this) = remove(&mut open.pending, self) {
+            open.admitted.push(this);
+            self.is_admitted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Frees the file descriptor at once. The task of the connection gets an error.
+    fn close(&self) {
+        let closed = lock(&self.stream).take();
+        if let Some((_, task)) = closed {
+            task.wake();
+        }
+    }
+
+    /// Polls an operation of the stream. Fails if the connection was closed.
+    fn poll<T>(
+        &self,
+        context: &mut Context<'_>,
+        operation: impl FnOnce(Pin<&mut TcpStream>, &mut Context<'_>) -> Poll<io::Result<T>>,
+    ) -> Poll<io::Result<T>> {
+        let Some((stream, task)) = &mut *lock(&self.stream) else {
+            return Poll::Ready(Err(io::ErrorKind::ConnectionAborted.into()));
+        };
+        task.clone_from(context.waker());
+        operation(Pin::new(stream), context)
+    }
+}
+
+/// Memory that a request or reply of a connection uses. Dropping it returns the memory.
+pub(super) struct Reservation {
+    connection: Arc<Connection>,
+    bytes: AtomicUsize,
+}
+
+impl Reservation {
+    pub(super) fn new(connection: &Arc<Connection>) -> Self {
+        Self {
+            connection: Arc::clone(connection),
+            bytes: AtomicUsize::new(0),
+        }
+    }
+
+    /// Raises the reservation to at least `bytes`. If all connections then use more than `max_bytes`, closes larger connections.
+    ///
+    /// # Errors
+    /// There is not enough memory, and no other connection uses more than this one.
+    pub(super) fn raise(&self, bytes: usize, max_bytes: usize) -> Result<(), tonic::Status> {
+        let more = bytes.saturating_sub(self.bytes.fetch_max(bytes, Ordering::Relaxed));
+        let Connection { table, memory, .. } = &*self.connection;
+        memory.fetch_add(more, Ordering::Relaxed);
+        let total = table.memory.fetch_add(more, Ordering::Relaxed) + more;
+        if more == 0 || total <= max_bytes || table.free_memory(&self.connection, max_bytes) {
+            return Ok(());
+        }
+        self.release(more);
+        Err(tonic::Status::resource_exhausted(
+            "the requests of this client use too much memory: send fewer or smaller requests at once",
+        ))
+    }
+
+    fn release(&self, bytes: usize) {
+        for counter in [
+            &self.bytes,
+            &self.connection.memory,
+            &self.connection.table.memory,
+        ] {
+            counter.fetch_sub(bytes, Ordering::Relaxed);
+        }
+    }
+}
+
+impl Drop for Reservation {
+    fn drop(&mut self) {
+        self.release(self.bytes.load(Ordering::Relaxed));
+    }
+}
+
+/// The byte stream of a [`Connection`]. Dropping it closes the connection.
+pub(super) struct Socket {
+    pub(super) connection: Arc<Connection>,
+    /// Timer of [`SILENCE_TIMEOUT`]. When the time is over, the connection is closed if it has received nothing; otherwise the timer starts
+    /// again.
+    silence: Pin<Box<Sleep>>,
+    has_received: bool,
+}
+
+impl Socket {
+    /// Waits for the first byte, and returns it without consuming it; `None` if the connection ends first.
+    pub(super) async fn peek(&self) -> Option<u8> {
+        let mut first = [0];
+        let bytes = std::future::poll_fn(|context| {
+            self.connection.poll(context, |stream, context| {
+                stream.poll_peek(context, &mut ReadBuf::new(&mut first))
+            })
+        });
+        (bytes.await.ok()? > 0).then_some(first[0])
+    }
+}
+
+impl Drop for Socket {
+    fn drop(&mut self) {
+        self.connection.close();
+        let mut open = lock(&self.connection.table.open);
+        if self.connection.is_admitted.load(Ordering::Relaxed) {
+            remove(&mut open.admitted, &self.connection);
+        } else {
+            remove(&mut open.pending, &self.connection);
+        }
+    }
+}
+
+impl AsyncRead for Socket {
+    fn poll_read(
+        mut self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        buffer: &mut ReadBuf<'_>,
+    ) -> Poll<io::Result<()>> {
+        let read = self
+            .connection
+            .poll(context, |stream, context| stream.poll_read(context, buffer));
+        if read.is_ready() {
+            self.has_received = true;
+            return read;
+        }
+        loop {
+            ready!(self.silence.as_mut().poll(context));
+            if !std::mem::take(&mut self.has_received) {
+                let why = "the client has sent nothing for too long";
+                return Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, why)));
+            }
+            self.silence
+                .as_mut()
+                .reset(Instant::now() + SILENCE_TIMEOUT);
+        }
+    }
+}
+
+impl AsyncWrite for Socket {
+    fn poll_write(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        bytes: &[u8],
+    ) -> Poll<io::Result<usize>> {
+        self.poll_write_vectored(context, &[io::IoSlice::new(bytes)])
+    }
+
+    fn poll_write_vectored(
+        self: Pin<&mut Self>,
+        context: &mut Context<'_>,
+        slices: &[io::IoSlice<'_>],
+    ) -> Poll<io::Result<usize>> {
+        self.connection.poll(context, |stream, context| {
+            stream.poll_write_vectored(context, slices)
+        })
+    }
+
+    fn is_write_vectored(&self) -> bool {
+        true
+    }
+
+    fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {
+        // A TCP stream has no buffer in the process.
+        Poll::Ready(Ok(()))
+    }
+
+    fn poll_shutdown(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.connection.poll(context, TcpStream::poll_shutdown)
+    }
+}
+
+#[cfg(test)]
+pub(super) mod tests {
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Adds `count` connections from the machine 10.0.0.`host` to the table.
+    pub(in crate::base) async fn connect(
+        table: &Arc<Table>,
+        host: u8,
+        count: usize,
+    ) -> Vec<Socket> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let mut sockets = Vec::new();
+        for _ in 0..count {
+            let stream = TcpStream::connect(listener.local_addr().unwrap()).await;
+            sockets.push(table.open(
+                stream.unwrap(),
+                ([10, 0, 0, host], 1).into(),
+                Instant::now(),
+            ));
+        }
+        sockets
+    }
+
+    fn still_open(sockets: &[Socket]) -> Vec<usize> {
+        let is_open = |&index: &usize| lock(&sockets[index].connection.stream).is_some();
+        (0..sockets.len()).filter(is_open).collect()
+    }
+
+    #[tokio::test]
+    async fn connection_without_a_request_is_closed_after_the_timeout() {
+        let table = Table::new(8);
+        let sockets = connect(&table, 1, 2).await;
+        sockets[1].connection.admit_client();
+        table.close_overdue(sockets[0].connection.opened + PENDING_TIMEOUT / 2);
+        assert_eq!(still_open(&sockets), [0, 1]);
+        table.close_overdue(Instant::now() + PENDING_TIMEOUT);
+        assert_eq!(still_open(&sockets), [1]);
+    }
+
+    #[tokio::test]
+    async fn flood_from_one_machine_closes_only_its_own_connections() {
+        let table = Table::new(4);
+        let slow = connect(&table, 1, 1).await;
+        let flood = connect(&table, 2, 40).await;
+        assert_eq!(still_open(&slow), [0]);
+        assert_eq!(still_open(&flood), [37, 38, 39]);
+    }
+
+    #[tokio::test]
+    async fn member_is_admitted_when_clients_use_all_connections() {
+        let table = Table::new(4);
+        let clients = connect(&table, 1, 4).await;
+        for client in &clients {
+            client.connection.admit_client();
+        }
+        let member = connect(&table, 1, 1).await;
+        member[0].connection.admit_member();
+        table.close_overdue(Instant::now() + PENDING_TIMEOUT);
+        assert_eq!(still_open(&clients), [0, 1]);
+        assert_eq!(still_open(&member), [0]);
+        drop((clients, member));
+        assert_eq!(lock(&table.open).admitted.len(), 0);
+    }
+
+    #[tokio::test]
+    async fn largest_connection_is_closed_when_memory_runs_out() {
+        let table = Table::new(8);
+        let sockets = connect(&table, 1, 3).await;
+        let held = [0, 1, 2].map(|index| Reservation::new(&sockets[index].connection));
+        held[0].raise(30, 100).unwrap();
+        held[1].raise(60, 100).unwrap();
+        held[1].raise(71, 100).unwrap_err();
+        assert_eq!(still_open(&sockets), [0, 1, 2]);
+        held[2].raise(20, 100).unwrap();
+        assert_eq!(still_open(&sockets), [0, 2]);
+        drop(held);
+        assert_eq!(table.memory.load(Ordering::Relaxed), 0);
+    }
+}

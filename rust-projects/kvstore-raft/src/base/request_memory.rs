@@ -1,0 +1,264 @@
+//! Counts the memory of a client's request and of its reply, from the first received byte until the last byte is sent.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use bytes::{Buf, Bytes, BytesMut};
+use hyper::body::{Body as HttpBody, Frame};
+use proto::tikv::kvrpcpb::KvPair;
+use tonic::Status;
+use tower::ServiceExt;
+
+use super::connections::{Connection, Reservation};
+
+/// Memory of a request without its messages: the task, the headers and tonic's buffers.
+const REQUEST_BYTES: usize = 24 << 10;
+/// Upper bound on the memory of a decoded protobuf field, without its content.
+const ITEM_BYTES: usize = 192;
+/// A gRPC message begins with a flag and its length in four bytes.
+const PREFIX_BYTES: usize = 5;
+/// Maximum size of a message for `Peer.Found`, which needs no token.
+const MAX_FOUNDER_BYTES: usize = 16 << 10;
+
+type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
+
+/// Passes a request to `routes`. All connections together may use `max_bytes`. Requests get only three quarters of it, so that there is
+/// room for their replies.
+///
+/// # Errors
+/// There is no memory for the request.
+pub(super) async fn answer(
+    routes: axum::Router,
+    request: Request,
+    connection: &Arc<Connection>,
+    max_bytes: usize,
+) -> Result<Response, Status> {
+    let max_request_bytes = max_bytes / 4 * 3;
+    let reservation = Arc::new(Reservation::new(connection));
+    reservation.raise(REQUEST_BYTES, max_request_bytes)?;
+    let method = match request.uri().path() {
+        "/pdpb.PD/Tso" => Method::Timestamps,
+        "/tikvpb.Tikv/RawBatchPut" => Method::PutPairs,
+        "/keyproof.peer.v1.Peer/Found" => Method::Found,
+        _ => Method::Other,
+    };
+    let request = request.map(|body| RequestBody {
+        body,
+        method,
+        buffer: BytesMut::new(),
+        reservation: Arc::clone(&reservation),
+        max_bytes: max_request_bytes,
+    });
+    let Ok(response) = routes.oneshot(request).await;
+    let mut response = response.map(|body| ReplyBody {
+        body,
+        first: None,
+        connection: Arc::clone(connection),
+        max_bytes,
+        _request: reservation,
+    });
+    let reply = response.body_mut();
+    // Count the reply now. The HTTP server may not ask for it while the client does not read.
+    if method != Method::Timestamps && !reply.is_end_stream() {
+        reply.first =
+            std::future::poll_fn(|context| Pin::new(&mut *reply).poll_frame(context)).await;
+    }
+    Ok(response.map(Body::new))
+}
+
+/// The gRPC methods that need special treatment.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Method {
+    /// The client may wait for the headers of the reply before it sends the first message.
+    Timestamps,
+    PutPairs,
+    Found,
+    Other,
+}
+
+/// The body of a request. It passes on only complete messages, after it has reserved the memory to decode them. A stream of messages keeps
+/// the reservation of its largest message, because tonic keeps its buffer.
+struct RequestBody {
+    body: Body,
+    method: Method,
+    buffer: BytesMut,
+    reservation: Arc<Reservation>,
+    max_bytes: usize,
+}
+
+impl RequestBody {
+    /// Takes the next message with its prefix from the buffer; `None` if it is incomplete.
+    fn take_message(&mut self) -> Result<Option<Bytes>, Status> {
+        let Some(mut length) = self.buffer.get(1..PREFIX_BYTES) else {
+            return Ok(None);
+        };
+        let end = (length.get_u32() as usize).saturating_add(PREFIX_BYTES);
+        if self.method == Method::Found && end > MAX_FOUNDER_BYTES {
+            return Err(Status::invalid_argument("the request is too large"));
+        }
+        let message = self.buffer.get(PREFIX_BYTES..end);
+        let decoded = message.map_or(0, |message| decoded_bytes(message, self.method));
+        self.reservation
+            .raise(REQUEST_BYTES + self.buffer.len() + decoded, self.max_bytes)?;
+        Ok(match self.buffer.len().checked_sub(end) {
+            None => None,
+            Some(0) => Some(std::mem::take(&mut self.buffer).freeze()),
+            Some(_) => Some(self.buffer.split_to(end).freeze()),
+        })
+    }
+}
+
+impl HttpBody for RequestBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<NextFrame> {
+        loop {
+            if let Some(message) = self.take_message().map_err(axum::Error::new)? {
+                return Poll::Ready(Some(Ok(Frame::data(message))));
+            }
+            let frame = ready!(Pin::new(&mut self.body).poll_frame(context)?);
+            match frame.as_ref().and_then(Frame::data_ref) {
+                Some(data) => self.buffer.extend_from_slice(data),
+                None => return Poll::Ready(frame.map(Ok)),
+            }
+        }
+    }
+}
+
+/// Estimates the memory that decoding adds to a message. An empty element of a list takes two bytes in the message, but up to a kilobyte
+/// after decoding.
+fn decoded_bytes(message: &[u8], method: Method) -> usize {
+    let of_field = |(number, content): (usize, &[u8])| match (number, method) {
+        // Field 1 of a request is its context, which contains lists of numbers.
+        (1, _) => content.len() * size_of::<u64>(),
+        // Field 1 of a pair is an error, which contains further lists. Regular clients omit it.
+        (2, Method::PutPairs) => {
+            let errors = fields(content).filter(|&(number, _)| number == 1);
+            size_of::<KvPair>()
+                + errors
+                    .map(|(_, error)| error.len() * ITEM_BYTES)
+                    .sum::<usize>()
+        }
+        _ => ITEM_BYTES,
+    };
+    fields(message).map(of_field).sum()
+}
+
+/// Returns the number and the content of each field of a protobuf message, up to the first invalid field. Varints have no content.
+fn fields(mut message: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+    std::iter::from_fn(move || {
+        message.first()?;
+        let mut varint = || prost::decode_length_delimiter(&mut message).ok();
+        let tag = varint()?;
+        // The lowest three bits are the wire type: https://protobuf.dev/programming-guides/encoding/
+        let length = match tag & 7 {
+            0 => varint().map(|_| 0)?,
+            1 => 8,
+            2 => varint()?,
+            5 => 4,
+            _ => 0,
+        };
+        Some((tag >> 3, message.split_off(..length)?))
+    })
+}
+
+/// The body of a reply. Each part has a reservation until it is sent.
+struct ReplyBody {
+    body: Body,
+    first: NextFrame,
+    connection: Arc<Connection>,
+    max_bytes: usize,
+    _request: Arc<Reservation>,
+}
+
+struct ReplyPart {
+    data: Bytes,
+    reservation: Reservation,
+}
+
+impl AsRef<[u8]> for ReplyPart {
+    fn as_ref(&self) -> &[u8] {
+        &self.data
+    }
+}
+
+impl HttpBody for ReplyBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<NextFrame> {
+        if self.first.is_some() {
+            return Poll::Ready(self.first.take());
+        }
+        let mut frame = ready!(Pin::new(&mut self.body).poll_frame(context)?);
+        if let Some(data) = frame.as_mut().and_then(Frame::data_mut) {
+            let part = ReplyPart {
+                data: std::mem::take(data),
+                reservation: Reservation::new(&self.connection),
+            };
+            // Even a small part can keep a whole buffer of tonic in memory.
+            let bytes = part.data.len() + REQUEST_BYTES / 2;
+            part.reservation
+                .raise(bytes, self.max_bytes)
+                .map_err(axum::Error::new)?;
+            *data = Bytes::from_owner(part);
+        }
+        Poll::Ready(frame.map(Ok))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.first.is_none() && self.body.is_end_stream()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use axum::body::to_bytes;
+
+    use super::*;
+    use crate::base::connections::Table;
+    use crate::base::connections::tests::connect;
+
+    const MAX_BYTES: usize = 1 << 20;
+
+    /// Sends `content` as a message of `length` bytes to a service that returns it. Returns the reply; `None` if it is refused.
+    async fn echo(connection: &Arc<Connection>, length: u32, content: &[u8]) -> Option<Body> {
+        let routes = axum::Router::new().fallback(async |body: Bytes| body);
+        let body = [&[0], &length.to_be_bytes()[..], content].concat();
+        let request = Request::post("/tikvpb.Tikv/RawBatchPut").body(body.into());
+        let reply = answer(routes, request.unwrap(), connection, MAX_BYTES)
+            .await
+            .ok()?;
+        reply.status().is_success().then(|| reply.into_body())
+    }
+
+    #[tokio::test]
+    async fn incomplete_messages_and_decoded_lists_are_counted() {
+        let sockets = connect(&Table::new(8), 1, 1).await;
+        let connection = &sockets[0].connection;
+        assert!(
+            echo(connection, u32::MAX, &vec![0; MAX_BYTES])
+                .await
+                .is_none()
+        );
+        let empty_pairs = [0x12, 0].repeat(3000);
+        assert!(echo(connection, 6000, &empty_pairs).await.is_none());
+        assert!(echo(connection, 60, &empty_pairs[..60]).await.is_some());
+    }
+
+    #[tokio::test]
+    async fn reply_is_counted_until_it_is_sent() {
+        let sockets = connect(&Table::new(8), 1, 1).await;
+        let content = vec![0xff; 400_000];
+        let ask = || echo(&sockets[0].connection, 400_000, &content);
+        let unsent = to_bytes(ask().await.unwrap(), MAX_BYTES).await.unwrap();
+        assert!(ask().await.is_none());
+        drop(unsent);
+        assert!(ask().await.is_some());
+    }
+}
