@@ -127,6 +127,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("KEYS", 2, NO_KEYS, scan::keys),
     read("MEMORY", -2, NO_KEYS, inspect::memory).since(Version::V0_2),
     read("MGET", -2, ALL_KEYS, strings::mget),
+    connection("MONITOR", 1, NO_KEYS),
     write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
     write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
     connection("MULTI", 1, NO_KEYS),
@@ -156,6 +157,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("SETEX", 4, ONE_KEY, strings::setex),
     write("SETNX", 3, ONE_KEY, strings::setnx),
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
+    connection("SLOWLOG", -2, NO_KEYS),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
     read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
     read("TOUCH", -2, ALL_KEYS, generic::exists),
@@ -165,6 +167,27 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("UNWATCH", 1, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS),
 ];
+
+/// The position of a command in the table of all commands. It may change between releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommandId(usize);
+
+impl CommandId {
+    /// Returns the ids of all commands, in ascending order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..COMMANDS.len()).map(Self)
+    }
+
+    /// Returns the position, counted from 0.
+    pub fn index(self) -> usize {
+        self.0
+    }
+
+    /// Returns the name of the command as it appears in statistics.
+    pub fn lowercase_name(self) -> String {
+        COMMANDS[self.0].name.to_ascii_lowercase()
+    }
+}
 
 /// A command with a known name and a valid number of arguments. As in Redis, the options are checked only when the command is executed.
 #[derive(Clone, Copy)]
@@ -198,6 +221,12 @@ impl<'a> Command<'a> {
     /// Returns whether a command has this name, ignoring case.
     pub fn exists(name: &[u8]) -> bool {
         find(name).is_some()
+    }
+
+    /// Returns the position of the command in the table of all commands.
+    pub fn id(&self) -> CommandId {
+        let position = COMMANDS.element_offset(self.spec);
+        CommandId(position.expect("every command comes from the table"))
     }
 
     /// Returns the name in capitals.

@@ -50,14 +50,16 @@ mod strings;
 mod version;
 mod watch;
 
-pub use command::{Command, CommandKind};
+pub use command::{Command, CommandId, CommandKind};
 pub use context::Context;
 pub use error::{Error, Result};
 pub use keyspace::Database;
 pub use local::LocalState;
 pub use overlay::Overlay;
 pub use scripts::Scripts;
-pub use session::{Admitted, Decision, ServerInfo, Session, SessionContext};
+pub use session::{
+    Admitted, Connections, Decision, ServerInfo, Session, SessionContext, SessionSummary,
+};
 pub use version::Version;
 pub use watch::WatchTable;
 

@@ -77,7 +77,7 @@ impl Place {
             join: None,
             metrics_addr: None,
             metrics_public: false,
-            max_client_memory_mib: 1024,
+            clients: Default::default(),
             token_file: None,
             api: kvstore_raft::Api::V2,
             access,

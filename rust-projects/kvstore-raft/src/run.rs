@@ -141,8 +141,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
     let pages = http::pages(inbox.clone(), config.election_timeout);
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
-    let memory = (config.max_client_memory_mib as usize).saturating_mul(1 << 20);
-    let (peer_memory, memory) = (memory / 4, memory - memory / 4);
+    let (mut limits, peer_memory) = (config.clients, config.clients.max_memory_bytes() / 4);
+    limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
     let gate = peer_gate(peer, pages.clone(), &guard, connections.peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
@@ -170,7 +170,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         .spawn()
         .map_err(|error| RunError::Service(error.to_string()))?;
     let mut ended = tokio::task::spawn_blocking(move || thread.join());
-    let clients = redis::serve(listener, inbox.clone(), guard, connections.clients, memory);
+    let clients = redis::serve(listener, inbox.clone(), guard, connections.clients, limits);
     services.spawn(clients);
     services.spawn(require_proofs_after_upgrade(shared, config.data_dir));
     // The services keep running until the node has handed over leadership.

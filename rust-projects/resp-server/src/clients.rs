@@ -6,15 +6,19 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Instant;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
 
+use commands::SessionSummary;
 use tokio::sync::Notify;
 use tokio::task::AbortHandle;
 
-use crate::Stats;
 use crate::log_limit::LogLimit;
+use crate::monitor::{Monitor, Monitors};
+use crate::passwords::Failures;
+use crate::slowlog::SlowLog;
+use crate::{Config, Stats, coarse_time, lock};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and replies takes no lock, and is never closed.
 const MEMORY_UNIT_BYTES: usize = 16 << 10;
@@ -28,13 +32,20 @@ pub enum Memory {
     Replies,
     /// State of the handler, such as an open transaction and watched keys.
     Session,
+    /// Lines of MONITOR that the connection has not taken yet.
+    Monitor,
 }
 
 /// The open connections of a server.
 #[derive(Debug)]
-pub(crate) struct Clients {
-    max_memory_bytes: usize,
-    stats: Arc<Stats>,
+pub struct Clients {
+    pub(crate) config: Config,
+    pub(crate) stats: Arc<Stats>,
+    pub(crate) started: Instant,
+    pub(crate) failures: Mutex<Failures>,
+    pub(crate) slow_log: Mutex<SlowLog>,
+    pub(crate) monitors: Monitors,
+    pub(crate) http_log: Mutex<LogLimit>,
     list: Mutex<List>,
     /// Notified when the memory of all connections fits into the budget again.
     memory_freed: Notify,
@@ -53,21 +64,25 @@ struct Entry {
     task: AbortHandle,
     /// True once the client has finished the TLS handshake and sent the password, if the server requires them.
     is_authenticated: bool,
-    /// True if the task was aborted, but has not ended yet.
-    is_closing: bool,
 }
 
 impl Entry {
-    fn close(&mut self) {
-        self.is_closing = true;
+    fn close(&self) {
+        self.client.is_closing.store(true, Ordering::Relaxed);
         self.task.abort();
     }
 }
 
 impl Clients {
-    pub(crate) fn new(max_memory_bytes: usize, stats: Arc<Stats>) -> Self {
+    /// Creates an empty list for [`serve`](crate::serve). The server counts its events in `stats`.
+    pub fn new(config: Config, stats: Arc<Stats>) -> Self {
         Self {
-            max_memory_bytes,
+            config,
+            started: Instant::now(),
+            failures: Mutex::default(),
+            slow_log: Mutex::default(),
+            monitors: Monitors::default(),
+            http_log: Mutex::default(),
             stats,
             list: Mutex::default(),
             memory_freed: Notify::new(),
@@ -80,23 +95,45 @@ impl Clients {
             client,
             task,
             is_authenticated: false,
-            is_closing: false,
         };
-        self.list().entries.insert(entry.client.id, entry);
+        lock(&self.list).entries.insert(entry.client.id, entry);
     }
 
     /// Removes a connection whose task has ended, and returns its memory to the budget.
     pub(crate) fn remove(&self, client: &Client) {
-        let mut list = self.list();
+        let mut list = lock(&self.list);
         list.entries.remove(&client.id);
         self.update_total(&mut list, client.memory_bytes(), 0);
     }
 
+    /// Returns the counters of the server.
+    pub fn stats(&self) -> &Stats {
+        &self.stats
+    }
+
+    pub(crate) fn find(&self, id: u64) -> Option<Arc<Client>> {
+        Some(Arc::clone(&lock(&self.list).entries.get(&id)?.client))
+    }
+
+    /// Returns the connections that are not being closed, the oldest first.
+    pub(crate) fn open(&self) -> Vec<Arc<Client>> {
+        let list = lock(&self.list);
+        let all = list.entries.values().map(|entry| &entry.client);
+        all.filter(|client| !client.is_closing()).cloned().collect()
+    }
+
+    /// Closes a connection without sending its remaining replies.
+    pub(crate) fn close(&self, id: u64) {
+        if let Some(entry) = lock(&self.list).entries.get(&id) {
+            entry.close();
+        }
+    }
+
     /// Closes the oldest connection that has not authenticated. Returns false if there is none.
     pub(crate) fn close_unauthenticated(&self) -> bool {
-        let mut list = self.list();
-        let mut entries = list.entries.values_mut();
-        let oldest = entries.find(|entry| !entry.is_authenticated && !entry.is_closing);
+        let list = lock(&self.list);
+        let mut entries = list.entries.values();
+        let oldest = entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing());
         oldest.map(Entry::close).is_some()
     }
 
@@ -105,22 +142,22 @@ impl Clients {
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
-        if after > self.max_memory_bytes {
+        if after > self.config.options.max_memory_bytes() {
             self.evict(list);
-        } else if before > self.max_memory_bytes {
+        } else if before > self.config.options.max_memory_bytes() {
             self.memory_freed.notify_waiters();
         }
     }
 
     /// Closes connections until the memory of the others fits into the budget.
     fn evict(&self, list: &mut List) {
-        let entries = list.entries.values_mut();
+        let entries = list.entries.values();
         let mut open: Vec<_> = entries
-            .filter(|entry| !entry.is_closing && entry.client.memory_bytes() > 0)
+            .filter(|entry| !entry.client.is_closing() && entry.client.memory_bytes() > 0)
             .collect();
         open.sort_by_key(|entry| (!entry.is_authenticated, entry.client.memory_bytes()));
         let mut used: usize = open.iter().map(|entry| entry.client.memory_bytes()).sum();
-        while used > self.max_memory_bytes
+        while used > self.config.options.max_memory_bytes()
             && let Some(entry) = open.pop()
         {
             let bytes = entry.client.memory_bytes();
@@ -137,28 +174,46 @@ impl Clients {
             }
         }
     }
-
-    fn list(&self) -> MutexGuard<'_, List> {
-        // The list is correct even after a panic, because each change is a single call.
-        self.list.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// One connection and its part of the memory budget.
-#[derive(Debug)]
 pub struct Client {
     id: u64,
     pub(crate) peer: SocketAddr,
+    /// The server's address to which the client connected.
+    pub(crate) local: SocketAddr,
+    /// The [`coarse_time`] at which the client connected.
+    pub(crate) connected_at: Duration,
+    /// The [`coarse_time`] of the last request, and the state of the session after it.
+    pub(crate) last_activity: Mutex<(Duration, SessionSummary)>,
+    pub(crate) monitor: Monitor,
+    /// True if the client has killed its own connection.
+    pub(crate) closes_after_reply: AtomicBool,
+    /// True if the task was aborted. It may not have ended yet.
+    is_closing: AtomicBool,
     /// Bytes for each kind of [`Memory`]. They change only while the list is locked.
-    memory: [AtomicUsize; 3],
-    clients: Arc<Clients>,
+    memory: [AtomicUsize; 4],
+    pub(crate) clients: Arc<Clients>,
+}
+
+// A derived implementation would print the list of all clients, which contains this one.
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "client {} at {}", self.id, self.peer)
+    }
 }
 
 impl Client {
-    pub(crate) fn new(id: u64, peer: SocketAddr, clients: Arc<Clients>) -> Self {
+    pub(crate) fn new(id: u64, peer: SocketAddr, local: SocketAddr, clients: Arc<Clients>) -> Self {
         Self {
             id,
             peer,
+            local,
+            connected_at: coarse_time(),
+            last_activity: Mutex::new((coarse_time(), SessionSummary::default())),
+            monitor: Monitor::default(),
+            closes_after_reply: AtomicBool::new(false),
+            is_closing: AtomicBool::new(false),
             memory: Default::default(),
             clients,
         }
@@ -176,7 +231,7 @@ impl Client {
         if counted.load(Ordering::Relaxed) == bytes {
             return;
         }
-        let mut list = self.clients.list();
+        let mut list = lock(&self.clients.list);
         // Another thread may report a reply after the connection has ended.
         if list.entries.contains_key(&self.id) {
             let old = counted.swap(bytes, Ordering::Relaxed);
@@ -186,7 +241,8 @@ impl Client {
 
     /// Returns true while all connections together use more memory than the budget allows.
     pub fn is_budget_exceeded(&self) -> bool {
-        self.clients.stats.memory_bytes.load(Ordering::SeqCst) > self.clients.max_memory_bytes
+        self.clients.stats.memory_bytes.load(Ordering::SeqCst)
+            > self.clients.config.options.max_memory_bytes()
     }
 
     /// Waits until the memory of all connections fits into the budget.
@@ -202,12 +258,20 @@ impl Client {
 
     /// Marks the connection as authenticated, so that new connections cannot take its place.
     pub(crate) fn set_authenticated(&self) {
-        if let Some(entry) = self.clients.list().entries.get_mut(&self.id) {
+        if let Some(entry) = lock(&self.clients.list).entries.get_mut(&self.id) {
             entry.is_authenticated = true;
         }
     }
 
-    fn memory_bytes(&self) -> usize {
+    pub(crate) fn is_closing(&self) -> bool {
+        self.is_closing.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn memory_for(&self, purpose: Memory) -> usize {
+        self.memory[purpose as usize].load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn memory_bytes(&self) -> usize {
         let parts = self.memory.iter();
         parts.map(|bytes| bytes.load(Ordering::Relaxed)).sum()
     }
@@ -221,10 +285,12 @@ mod tests {
 
     /// Returns a list with a budget of 10 MiB, and its connections 0 to 3. Connection 0 has not authenticated.
     fn four_clients() -> (Arc<Clients>, [Arc<Client>; 4]) {
-        let clients = Arc::new(Clients::new(10 * MIB, Arc::default()));
+        let mut config = Config::default();
+        config.options.max_client_memory_mib = 10;
+        let clients = Arc::new(Clients::new(config, Arc::default()));
         let all = [0, 1, 2, 3].map(|id| {
             let peer = SocketAddr::from(([127, 0, 0, 1], 1));
-            let client = Arc::new(Client::new(id, peer, Arc::clone(&clients)));
+            let client = Arc::new(Client::new(id, peer, peer, Arc::clone(&clients)));
             clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
             if id > 0 {
                 client.set_authenticated();
@@ -235,8 +301,11 @@ mod tests {
     }
 
     fn closing(clients: &Clients) -> Vec<u64> {
-        let list = clients.list();
-        let closing = list.entries.values().filter(|entry| entry.is_closing);
+        let list = lock(&clients.list);
+        let closing = list
+            .entries
+            .values()
+            .filter(|entry| entry.client.is_closing());
         closing.map(|entry| entry.client.id).collect()
     }
 

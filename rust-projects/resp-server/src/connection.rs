@@ -6,14 +6,15 @@ use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
 
-use crate::{Client, Handler, Memory, Next, Server, Slot};
+use crate::passwords::first_secret_argument;
+use crate::{Client, Handler, Memory, Next, Server, Slot, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -44,24 +45,28 @@ pub struct Requests {
     peak_bytes: usize,
     /// True while the client may send only small requests, because it has not authenticated.
     is_restricted: bool,
-    /// Limits on the requests of the client once it has authenticated.
-    limits: Limits,
+    client: Arc<Client>,
+    /// The next request if it contains a password that is delayed, and the remaining delay.
+    delayed: Option<(Request, Duration)>,
     error: Option<ProtocolError>,
 }
 
 impl Requests {
-    fn new(requires_password: bool, limits: Limits) -> Self {
+    fn new(client: Arc<Client>) -> Self {
+        let config = &client.clients.config;
+        let requires_password = config.password.is_some();
         let first = if requires_password {
             Limits::UNAUTHENTICATED
         } else {
-            limits
+            config.limits
         };
         Self {
             parser: RequestParser::new(first),
             input: BytesMut::new(),
             peak_bytes: 0,
             is_restricted: requires_password,
-            limits,
+            client,
+            delayed: None,
             error: None,
         }
     }
@@ -85,10 +90,21 @@ impl Requests {
         }
     }
 
-    /// Returns the next request, or `None` if it has not arrived completely.
+    /// Returns the next request, or `None` if it has not arrived completely or contains a password that must wait.
     #[inline]
     pub fn take(&mut self) -> Option<Request> {
+        if self.delayed.is_some() {
+            let ready = self.delayed.take_if(|(_, delay)| delay.is_zero());
+            return ready.map(|(request, _)| request);
+        }
         match self.parser.parse(&mut self.input) {
+            Ok(Some(request)) if first_secret_argument(&request.args).is_some() => {
+                let Some(delay) = self.client.password_delay() else {
+                    return Some(request);
+                };
+                self.delayed = Some((request, delay));
+                None
+            }
             Ok(request) => request,
             Err(error) => {
                 // Keep the error: the connection reports it after the replies to the earlier requests.
@@ -106,7 +122,7 @@ impl Requests {
     /// Allows large requests. Call it when the client has authenticated.
     pub fn lift_restrictions(&mut self) {
         if self.is_restricted {
-            self.parser.set_limits(self.limits);
+            self.parser.set_limits(self.client.clients.config.limits);
             self.is_restricted = false;
         }
     }
@@ -125,15 +141,15 @@ pub(crate) struct Connection<'a, S, H> {
 impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Creates a connection whose handshake is complete.
     pub(crate) fn new(stream: S, handler: H, slot: &'a Slot) -> Self {
-        let config = &slot.server.config;
-        if !config.requires_password {
+        let requests = Requests::new(Arc::clone(&slot.client));
+        if !requests.is_restricted {
             slot.client.set_authenticated();
         }
         Self {
             client: &slot.client,
             stream,
             handler,
-            requests: Requests::new(config.requires_password, config.limits),
+            requests,
             output: Vec::new(),
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             server: Arc::clone(&slot.server),
@@ -164,16 +180,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 self.client.set_authenticated();
             }
             if next == Next::Read {
-                self.requests.shrink();
+                next = self.finish_requests();
             }
             self.report_memory();
-            // Report malformed input only after `Read`: after `Again`, the handler must first execute the earlier requests of the client.
-            if next == Next::Read
-                && let Some(error) = self.requests.error.take()
-            {
-                self.report(error);
-                next = Next::Close;
-            }
             if !self.output.is_empty() {
                 let received = self.requests.input.len();
                 self.send().await?;
@@ -188,13 +197,33 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             }
             match next {
                 Next::Read => {
-                    if !self.receive(stopped.as_mut()).await? {
+                    if let Some((_, delay)) = &mut self.requests.delayed {
+                        time::sleep(std::mem::take(delay)).await;
+                    } else if !self.receive(stopped.as_mut()).await? {
                         return Ok(());
                     }
                 }
                 Next::Again => tokio::task::yield_now().await,
                 Next::Close => return Ok(self.linger().await?),
             }
+        }
+    }
+
+    /// Does the work that must wait until the handler has executed all requests that it can take. Returns the next action.
+    fn finish_requests(&mut self) -> Next {
+        if self.requests.delayed.is_none() {
+            self.requests.shrink();
+        }
+        if self.client.monitor.is_on() {
+            self.output.extend(self.client.take_monitor_lines());
+        }
+        if let Some(error) = self.requests.error.take() {
+            self.report(error);
+            return Next::Close;
+        }
+        match self.client.closes_after_reply.load(Ordering::Relaxed) {
+            true => Next::Close,
+            false => Next::Read,
         }
     }
 
@@ -208,8 +237,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
 
     /// Appends the error reply for input that can't be parsed.
     fn report(&mut self, error: ProtocolError) {
-        count(&self.server.stats.protocol_errors, 1);
-        if error == ProtocolError::Http {
+        count(&self.server.clients.stats.protocol_errors, 1);
+        if error == ProtocolError::Http
+            && lock(&self.server.clients.http_log).allows(Instant::now())
+        {
             tracing::warn!(
                 peer = %self.client.peer,
                 "HTTP request on the port for Redis clients, possibly an attack through a browser: connection closed"
@@ -219,17 +250,19 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         error.to_reply().encode(Protocol::Resp2, &mut self.output);
     }
 
-    /// Waits for bytes from the client. Returns false at the end of the stream, or when the server stops.
+    /// Waits for bytes from the client, or for a line of MONITOR. Returns false at the end of the stream, or when the server stops.
     async fn receive(
         &mut self,
         stopped: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<bool, ConnectionError> {
-        let idle_timeout = self.server.config.idle_timeout;
+        let idle_timeout = self.server.clients.config.idle_timeout;
+        let monitor = &self.client.monitor;
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
             () = stopped => return Ok(false),
-            () = timeout(idle_timeout) => return Err(ConnectionError::Idle),
+            () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
+            () = timeout(idle_timeout), if !monitor.is_on() => return Err(ConnectionError::Idle),
         };
         Ok(received > 0)
     }
@@ -249,7 +282,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             Poll::Ready(received) => {
                 let received = received?;
                 self.read_size.adapt(received, room);
-                count(&self.server.stats.bytes_in, received);
+                count(&self.server.clients.stats.bytes_in, received);
                 Poll::Ready(Ok(received))
             }
             Poll::Pending => {
@@ -286,7 +319,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
         // A TLS stream may still hold bytes that the socket did not accept at once.
         self.stream.flush().await?;
-        count(&self.server.stats.bytes_out, sent);
+        count(&self.server.clients.stats.bytes_out, sent);
         self.output.clear();
         if self.output.capacity() > BUSY_BUFFER_BYTES {
             self.output = Vec::new();
@@ -297,7 +330,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Waits until the client accepts replies from position `start` on. Returns the number of bytes sent. Receives the client's next requests in the
     /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
     async fn send_and_receive(&mut self, start: usize) -> Result<usize, ConnectionError> {
-        let idle_timeout = self.server.config.idle_timeout;
+        let idle_timeout = self.server.clients.config.idle_timeout;
         let mut may_receive = !self.requests.is_restricted;
         loop {
             self.report_memory();
@@ -322,7 +355,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             match progress {
                 Progress::Sent(written) => return Ok(written),
                 Progress::Received(0) => may_receive = false,
-                Progress::Received(received) => count(&self.server.stats.bytes_in, received),
+                Progress::Received(received) => {
+                    count(&self.server.clients.stats.bytes_in, received)
+                }
             }
         }
     }

@@ -2,13 +2,14 @@
 //!
 //! # What it is
 //!
-//! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the execution of a request.
+//! The part that `kvs-server` and `kvs-node` share: everything between the listening socket and the execution of a request. This includes
+//! the check of the password, the commands about all connections (CLIENT LIST, MONITOR, SLOWLOG), and the common fields of INFO and `/metrics`.
 //!
 //! # What it guarantees
 //!
 //! - The server keeps accepting after an error, for example when it has no file descriptor left for a new connection.
 //! - Clients that write a whole pipeline before they read the first reply make progress.
-//! - All connections share one memory budget, [`Config::max_memory_bytes`]. If they exceed it, the server closes the largest ones.
+//! - All connections share one memory budget, [`ClientOptions::max_memory_bytes`]. If they exceed it, the server closes the largest ones.
 //! - Unsent replies never keep growing: a connection executes no further request until the replies to the previous ones are sent.
 //! - Clients without the password cannot use up all connections: if there are too many, the server closes the oldest connection that has not
 //!   authenticated.
@@ -21,18 +22,29 @@
 //!                          '-----------------------------------------------'
 //! ```
 
+mod client_commands;
 mod clients;
+mod clock;
+mod config;
 mod connection;
+mod info;
 mod log_limit;
+mod monitor;
 mod open_files;
+mod passwords;
+mod process;
+pub mod prometheus;
+mod slowlog;
+mod stats;
 mod web_page;
 
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::str::FromStr;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -40,12 +52,16 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, oneshot};
 use tokio::time;
 
-pub use clients::{Client, Memory};
+pub use clients::{Client, Clients, Memory};
+pub use clock::coarse_time;
+pub use config::{ClientOptions, Config};
 pub use connection::Requests;
+pub use info::{Info, REDIS_VERSION};
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
+pub use process::stop_signal;
+pub use stats::Stats;
 pub use web_page::{WEB_PAGE_REFUSAL, is_from_web_page};
 
-use clients::Clients;
 use connection::Connection;
 
 /// Time that connections have to finish their current requests when the server stops.
@@ -81,47 +97,8 @@ pub enum Next {
     Close,
 }
 
-/// Limits of a server.
-#[derive(Debug, Clone)]
-pub struct Config {
-    /// Maximum number of open connections. Further clients get an error reply and are disconnected, unless the server can close a connection that
-    /// has not authenticated.
-    pub max_connections: usize,
-    /// Memory that all connections together may use for requests, replies and sessions, in bytes.
-    pub max_memory_bytes: usize,
-    /// Time after which a connection without any traffic is closed; `None` to keep it open.
-    pub idle_timeout: Option<Duration>,
-    /// True if clients must authenticate before they may send large requests.
-    pub requires_password: bool,
-    /// Limits on the requests of authenticated clients.
-    pub limits: wire::Limits,
-}
-
-/// Counters of a server since its start.
-#[derive(Debug, Default)]
-pub struct Stats {
-    /// Number of open connections.
-    pub connected: AtomicUsize,
-    /// Number of connections accepted.
-    pub accepted: AtomicU64,
-    /// Number of connections closed at once, because too many were open.
-    pub rejected: AtomicU64,
-    /// Number of connections closed because all connections together used too much memory.
-    pub evicted: AtomicU64,
-    /// Part of the memory budget that is in use, in bytes.
-    pub memory_bytes: AtomicUsize,
-    /// Number of bytes received from clients.
-    pub bytes_in: AtomicU64,
-    /// Number of bytes sent to clients.
-    pub bytes_out: AtomicU64,
-    /// Number of connections closed because the client sent invalid RESP or exceeded a limit.
-    pub protocol_errors: AtomicU64,
-}
-
 /// State shared by all connections.
 struct Server {
-    config: Config,
-    stats: Arc<Stats>,
     clients: Arc<Clients>,
     stopping: AtomicBool,
     stop: Notify,
@@ -148,8 +125,7 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
 /// `handshake` turns an accepted socket into the stream to use, for example by TLS. `handler` makes the handler of a new connection.
 pub async fn serve<S, F, H>(
     listener: TcpListener,
-    config: Config,
-    stats: Arc<Stats>,
+    clients: Arc<Clients>,
     handshake: impl Fn(TcpStream) -> F,
     handler: impl Fn(Arc<Client>) -> H,
     shutdown: impl Future<Output = ()>,
@@ -159,25 +135,25 @@ pub async fn serve<S, F, H>(
     H: Handler,
 {
     let server = Arc::new(Server {
-        clients: Arc::new(Clients::new(config.max_memory_bytes, Arc::clone(&stats))),
-        config,
-        stats,
+        clients,
         stopping: AtomicBool::new(false),
         stop: Notify::new(),
         drained: Notify::new(),
     });
     let mut shutdown = pin!(shutdown);
+    let mut measuring = pin!(server.clients.stats.measure_command_rate());
     let mut id = 0;
     loop {
         let accepted = tokio::select! {
             biased;
             () = shutdown.as_mut() => break,
+            () = measuring.as_mut() => break,
             accepted = listener.accept() => accepted,
         };
-        match accepted {
-            Ok((socket, peer)) => {
+        match accepted.and_then(|(socket, peer)| Ok((socket.local_addr()?, socket, peer))) {
+            Ok((local, socket, peer)) => {
                 id += 1;
-                let client = Arc::new(Client::new(id, peer, Arc::clone(&server.clients)));
+                let client = Arc::new(Client::new(id, peer, local, Arc::clone(&server.clients)));
                 let Some(slot) = server.admit(&socket, &client) else {
                     continue;
                 };
@@ -195,7 +171,8 @@ pub async fn serve<S, F, H>(
                 // This fails only if the runtime is stopping.
                 let _ = listed.send(());
                 // A connection that was closed to make room keeps its file descriptor until its task has ended.
-                while server.stats.connected.load(Ordering::Acquire) > server.config.max_connections
+                while server.clients.stats.connected.load(Ordering::Acquire)
+                    > server.clients.config.max_connections
                 {
                     tokio::task::yield_now().await;
                 }
@@ -214,14 +191,15 @@ impl Server {
     /// Counts a new connection. If too many are open and all of them have authenticated, sends the client an error reply and
     /// returns `None`.
     fn admit(self: &Arc<Self>, socket: &TcpStream, client: &Arc<Client>) -> Option<Slot> {
-        self.stats.accepted.fetch_add(1, Ordering::Relaxed);
-        let connected = self.stats.connected.fetch_add(1, Ordering::AcqRel);
+        self.clients.stats.accepted.fetch_add(1, Ordering::Relaxed);
+        let connected = self.clients.stats.connected.fetch_add(1, Ordering::AcqRel);
         let slot = Slot {
             server: Arc::clone(self),
             client: Arc::clone(client),
         };
-        if connected >= self.config.max_connections && !self.clients.close_unauthenticated() {
-            self.stats.rejected.fetch_add(1, Ordering::Relaxed);
+        if connected >= self.clients.config.max_connections && !self.clients.close_unauthenticated()
+        {
+            self.clients.stats.rejected.fetch_add(1, Ordering::Relaxed);
             // The send buffer of a new connection always has room for this error message.
             let _ = socket.try_write(b"-ERR max number of clients reached\r\n");
             return None;
@@ -245,7 +223,7 @@ impl Server {
     async fn drain(&self) {
         self.stopping.store(true, Ordering::Release);
         self.stop.notify_waiters();
-        let connected = || self.stats.connected.load(Ordering::Acquire);
+        let connected = || self.clients.stats.connected.load(Ordering::Acquire);
         tracing::info!(
             connections = connected(),
             "stopping: waiting until all connections are closed"
@@ -274,8 +252,14 @@ struct Slot {
 
 impl Drop for Slot {
     fn drop(&mut self) {
+        self.client.set_monitoring(false);
         self.server.clients.remove(&self.client);
-        let before = self.server.stats.connected.fetch_sub(1, Ordering::AcqRel);
+        let before = self
+            .server
+            .clients
+            .stats
+            .connected
+            .fetch_sub(1, Ordering::AcqRel);
         if before == 1 && self.server.stopping.load(Ordering::Acquire) {
             self.server.drained.notify_one();
         }
@@ -290,4 +274,18 @@ fn set_options(socket: &TcpStream) -> io::Result<()> {
     sockopt::set_tcp_keepintvl(socket, KEEPALIVE_INTERVAL)?;
     sockopt::set_tcp_keepcnt(socket, KEEPALIVE_PROBES)?;
     Ok(())
+}
+
+/// Locks a mutex, also after a panic of another connection: one connection must not stop all others.
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Parses an argument of a request.
+fn parse<T: FromStr>(argument: &[u8]) -> Option<T> {
+    std::str::from_utf8(argument).ok()?.parse().ok()
+}
+
+fn integer(number: impl TryInto<i64>) -> wire::Reply {
+    wire::Reply::Integer(number.try_into().unwrap_or(i64::MAX))
 }

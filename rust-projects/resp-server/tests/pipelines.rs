@@ -8,8 +8,8 @@ use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
-use resp_server::{Config, Handler, Next, Requests, Stats, bind, serve};
-use wire::{Limits, Protocol, Reply, encode_request};
+use resp_server::{Clients, Config, Handler, Next, Requests, Stats, bind, serve};
+use wire::{Protocol, Reply, encode_request};
 
 const VALUE_BYTES: usize = 8 << 20;
 
@@ -49,13 +49,12 @@ fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, A
             sender.send(listener.local_addr().unwrap()).unwrap();
             let config = Config {
                 max_connections,
-                max_memory_bytes: 1 << 30,
-                idle_timeout: None,
-                requires_password,
-                limits: Limits::default(),
+                password: secrets::Secret::new(b"secret").filter(|_| requires_password),
+                ..Config::default()
             };
             let plain = |socket| ready(Ok(socket));
-            serve(listener, config, counted, plain, |_| Echo, pending()).await;
+            let clients = Arc::new(Clients::new(config, counted));
+            serve(listener, clients, plain, |_| Echo, pending()).await;
         });
     });
     (receiver.recv().unwrap(), stats)

@@ -16,6 +16,16 @@ pub enum Protocol {
     Resp3,
 }
 
+impl Protocol {
+    /// Returns the number of the version: 2 or 3.
+    pub fn number(self) -> u8 {
+        match self {
+            Self::Resp2 => 2,
+            Self::Resp3 => 3,
+        }
+    }
+}
+
 /// A reply, independent of the protocol version in which it is encoded.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Reply {

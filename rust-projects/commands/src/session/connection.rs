@@ -1,10 +1,10 @@
-//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, COMMAND, CONFIG, INFO.
+//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, COMMAND, CONFIG, INFO, MONITOR, SLOWLOG.
 
 use bytes::Bytes;
 use wire::{Protocol, Reply};
 
 use super::subcommand;
-use super::{Admitted, ServerInfo, Session};
+use super::{Admitted, ReplyMode, ServerInfo, Session};
 use crate::command::{COMMANDS, Spec, find, one_line, quoted};
 use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
@@ -24,6 +24,8 @@ const DEFAULT_USER: &[u8] = b"default";
 const MAX_NAME_BYTES: usize = 1024;
 /// Maximum number of names in one COMMAND request. The reply to each name is much longer than the name.
 const MAX_COMMAND_NAMES: usize = 1024;
+/// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
+const MAX_INFO_SECTIONS: usize = 64;
 
 impl Session {
     /// Executes a command about the connection that needs neither data nor watched keys.
@@ -35,11 +37,15 @@ impl Session {
         let args = command.args;
         match command.name() {
             "AUTH" => self.auth(args, host),
-            "CLIENT" => self.client(args),
+            "CLIENT" => self.client(args, host),
             "COMMAND" => command_table(args),
             "CONFIG" => config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
+            "MONITOR" => {
+                self.is_monitoring = true;
+                Reply::OK
+            }
             "MULTI" => self.multi(),
             "READONLY" | "READWRITE" if !host.is_replicated() => Reply::error(NO_CLUSTER),
             name @ ("READONLY" | "READWRITE") => {
@@ -52,6 +58,12 @@ impl Session {
                     Reply::OK
                 }
                 Err(refusal) => refusal,
+            },
+            "SLOWLOG" => match &capitals(&args[1])[..] {
+                "HELP" => subcommand::help("SLOWLOG"),
+                name => host
+                    .connections()
+                    .execute(self, ("SLOWLOG", name), &args[2..]),
             },
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
@@ -73,7 +85,7 @@ impl Session {
     fn log_in(&mut self, user: &[u8], password: &[u8], host: &dyn ServerInfo) -> Reply {
         // If the server has no password, the default user can authenticate with any password.
         let is_right = if host.requires_password() {
-            host.authenticate(user, password)
+            host.connections().authenticate(self, user, password)
         } else {
             user == DEFAULT_USER
         };
@@ -120,15 +132,11 @@ impl Session {
     }
 
     fn greeting(&self, host: &dyn ServerInfo) -> Reply {
-        let version = match self.protocol {
-            Protocol::Resp2 => 2,
-            Protocol::Resp3 => 3,
-        };
         let fields = [
             // Clients identify the kind of server by this field, so it must be `redis`.
             ("server", Reply::bulk("redis")),
             ("version", Reply::bulk(host.version())),
-            ("proto", Reply::Integer(version)),
+            ("proto", Reply::Integer(self.protocol.number().into())),
             ("id", Reply::Integer(self.id_number())),
             ("mode", Reply::bulk("standalone")),
             ("role", Reply::bulk("master")),
@@ -146,13 +154,14 @@ impl Session {
         let watches = std::mem::take(&mut self.watches);
         *self = Self {
             watches,
+            last_command: self.last_command,
             ..Self::new(self.id)
         };
         Admitted::Unwatch(Reply::Simple("RESET".into()))
     }
 
-    /// `CLIENT subcommand`: supports the subcommands that client libraries send when they connect.
-    fn client(&mut self, args: &[Bytes]) -> Reply {
+    /// `CLIENT subcommand`: reads or changes the properties of connections.
+    fn client(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         let (name, rest) = (capitals(&args[1]), &args[2..]);
         match (&name[..], rest) {
             ("HELP", _) => subcommand::help("CLIENT"),
@@ -160,8 +169,11 @@ impl Session {
             ("GETNAME", _) if self.name.is_empty() => Reply::Null,
             ("GETNAME", _) => Reply::Bulk(self.name.clone()),
             ("SETNAME", [name]) => self.set_name(name),
-            ("SETINFO", [attribute, value]) => set_info(attribute, value),
-            ("INFO", _) => text(self.description()),
+            ("SETINFO", [attribute, value]) => self.set_info(attribute, value),
+            ("INFO" | "KILL" | "LIST", _) => {
+                host.connections().execute(self, ("CLIENT", &name), rest)
+            }
+            ("REPLY", [mode]) => self.set_reply_mode(mode),
             ("NO-EVICT" | "NO-TOUCH", [mode]) => match &capitals(mode)[..] {
                 "ON" | "OFF" => Reply::OK,
                 _ => Reply::error(SYNTAX),
@@ -180,14 +192,33 @@ impl Session {
         }
     }
 
-    fn description(&self) -> String {
-        let (id, name) = (self.id, String::from_utf8_lossy(&self.name));
-        let resp = match self.protocol {
-            Protocol::Resp2 => 2,
-            Protocol::Resp3 => 3,
+    /// `CLIENT REPLY ON | OFF | SKIP`: chooses which requests get a reply. Only `ON` gets one itself.
+    fn set_reply_mode(&mut self, mode: &[u8]) -> Reply {
+        self.reply_mode = match (&capitals(mode)[..], self.reply_mode) {
+            ("ON", _) => ReplyMode::On,
+            ("OFF", _) | ("SKIP", ReplyMode::Off) => ReplyMode::Off,
+            ("SKIP", _) => ReplyMode::SkipNext,
+            _ => return Reply::error(SYNTAX),
         };
-        let (database, watch) = (self.database, self.watches.len());
-        format!("id={id} name={name} db={database} watch={watch} user=default resp={resp}\n")
+        self.is_silent = self.reply_mode != ReplyMode::On;
+        Reply::OK
+    }
+
+    /// `CLIENT SETINFO attribute value`: stores the name or the version of the client library for CLIENT LIST. Cuts long values.
+    fn set_info(&mut self, attribute: &[u8], value: &[u8]) -> Reply {
+        let name = one_line(attribute);
+        let field = match &capitals(attribute)[..] {
+            "LIB-NAME" => &mut self.library_name,
+            "LIB-VER" => &mut self.library_version,
+            _ => return Reply::error(format!("ERR Unrecognized option '{name}'")),
+        };
+        if !value.iter().all(u8::is_ascii_graphic) {
+            return Reply::error(format!(
+                "ERR {name} cannot contain spaces, newlines or special characters."
+            ));
+        }
+        *field = Bytes::copy_from_slice(quoted(value, MAX_NAME_BYTES));
+        Reply::OK
     }
 
     fn id_number(&self) -> i64 {
@@ -240,24 +271,11 @@ impl<'a> HelloOptions<'a> {
     }
 }
 
-/// `CLIENT SETINFO attribute value`: accepts the name and version of a client library, but does not store them.
-fn set_info(attribute: &[u8], value: &[u8]) -> Reply {
-    let name = one_line(attribute);
-    if !matches!(&capitals(attribute)[..], "LIB-NAME" | "LIB-VER") {
-        return Reply::error(format!("ERR Unrecognized option '{name}'"));
-    }
-    if !value.iter().all(u8::is_ascii_graphic) {
-        return Reply::error(format!(
-            "ERR {name} cannot contain spaces, newlines or special characters."
-        ));
-    }
-    Reply::OK
-}
-
 /// `INFO [section ...]`: returns statistics of the server as text.
 fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
     let sections: Vec<String> = args[1..]
         .iter()
+        .take(MAX_INFO_SECTIONS)
         .map(|section| capitals(section).to_ascii_lowercase())
         .collect();
     text(host.info(&sections))

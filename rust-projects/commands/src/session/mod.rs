@@ -13,7 +13,7 @@
 //!
 //! # Limits
 //!
-//! A session uses no socket and no clock. [`ServerInfo`] compares the passwords.
+//! A session uses no socket and no clock. [`Connections`] compares the passwords.
 //!
 //! # How it works
 //!
@@ -24,6 +24,7 @@
 
 mod connection;
 pub(crate) mod subcommand;
+mod summary;
 mod transaction;
 
 use bytes::Bytes;
@@ -31,8 +32,10 @@ use storage::Batch;
 use wire::{Protocol, Reply};
 
 use crate::watch::Watches;
-use crate::{Command, CommandKind, Context, Database, Result, Version, WatchTable};
+use crate::{Command, CommandId, CommandKind, Context, Database, Result, Version, WatchTable};
 use transaction::Transaction;
+
+pub use summary::SessionSummary;
 
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]
@@ -66,13 +69,27 @@ pub enum Admitted<'a> {
     Exec(Vec<Vec<Bytes>>),
 }
 
-/// The properties of the server that a session needs: passwords, settings and statistics.
-pub trait ServerInfo {
+/// The part of a server that knows the password and all connections.
+pub trait Connections {
     /// Returns true if clients must authenticate.
     fn requires_password(&self) -> bool;
 
     /// Returns true if `password` is the password of `user`, which is `default` unless the client names another user. Must compare in constant time.
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool;
+    fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool;
+
+    /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the subcommand in capitals, and `args` follow them.
+    fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
+}
+
+/// The properties of the server that a session needs: connections, settings and statistics.
+pub trait ServerInfo {
+    /// Returns the server's connections.
+    fn connections(&self) -> &dyn Connections;
+
+    /// Returns true if clients must authenticate.
+    fn requires_password(&self) -> bool {
+        self.connections().requires_password()
+    }
 
     /// Returns the text of INFO for `sections`, in lower case; an empty list selects the default sections.
     fn info(&self, sections: &[String]) -> String;
@@ -107,6 +124,14 @@ pub struct SessionContext<'a> {
     pub host: &'a dyn ServerInfo,
 }
 
+/// The requests that get a reply, as chosen with CLIENT REPLY.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum ReplyMode {
+    On,
+    Off,
+    SkipNext,
+}
+
 /// The state of one connection.
 #[derive(Debug)]
 pub struct Session {
@@ -114,6 +139,13 @@ pub struct Session {
     protocol: Protocol,
     is_authenticated: bool,
     name: Bytes,
+    library_name: Bytes,
+    library_version: Bytes,
+    last_command: Option<CommandId>,
+    reply_mode: ReplyMode,
+    /// True if the last request gets no reply.
+    is_silent: bool,
+    is_monitoring: bool,
     transaction: Option<Transaction>,
     watches: Watches,
     reads_stale: bool,
@@ -128,6 +160,12 @@ impl Session {
             protocol: Protocol::Resp2,
             is_authenticated: false,
             name: Bytes::new(),
+            library_name: Bytes::new(),
+            library_version: Bytes::new(),
+            last_command: None,
+            reply_mode: ReplyMode::On,
+            is_silent: false,
+            is_monitoring: false,
             transaction: None,
             watches: Watches::default(),
             reads_stale: false,
@@ -143,6 +181,16 @@ impl Session {
     /// Returns the protocol for the reply. Read it after [`Session::admit`] or [`Session::handle`], which may change it.
     pub fn protocol(&self) -> Protocol {
         self.protocol
+    }
+
+    /// Returns the protocol for the reply to the last request; `None` if the client has turned this reply off with CLIENT REPLY.
+    pub fn reply_protocol(&self) -> Option<Protocol> {
+        (!self.is_silent).then_some(self.protocol)
+    }
+
+    /// Returns the command of the last request; `None` if the command was unknown or not allowed.
+    pub fn last_command(&self) -> Option<CommandId> {
+        self.last_command
     }
 
     /// Returns true if the client gave a correct password.
@@ -179,7 +227,13 @@ impl Session {
         host: &dyn ServerInfo,
         max_transaction_bytes: usize,
     ) -> Admitted<'a> {
-        let command = match self.check(args, host) {
+        self.is_silent = self.reply_mode != ReplyMode::On;
+        if self.reply_mode == ReplyMode::SkipNext {
+            self.reply_mode = ReplyMode::On;
+        }
+        let checked = self.check(args, host);
+        self.last_command = checked.as_ref().ok().map(Command::id);
+        let command = match checked {
             Ok(command) => command,
             Err(reply) => return self.reject(args, reply),
         };
@@ -263,6 +317,9 @@ impl Session {
                 "ERR {name} is not allowed in a transaction of a replicated store"
             )));
         }
+        if is_queued && changes_replies(&command) {
+            return Err(Reply::error("ERR Command not allowed inside a transaction"));
+        }
         Ok(command)
     }
 }
@@ -270,4 +327,12 @@ impl Session {
 /// Returns true if a command needs no authentication.
 fn is_open(name: &str) -> bool {
     matches!(name, "AUTH" | "HELLO" | "QUIT" | "RESET")
+}
+
+/// Returns true for the commands after which requests and replies no longer match one to one.
+fn changes_replies(command: &Command<'_>) -> bool {
+    match command.name() {
+        "CLIENT" => command.args[1].eq_ignore_ascii_case(b"REPLY"),
+        name => name == "MONITOR",
+    }
 }

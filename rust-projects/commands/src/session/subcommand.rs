@@ -14,11 +14,15 @@ const CLIENT: &[Subcommand] = &[
     ("HELP", 2),
     ("ID", 2),
     ("INFO", 2),
+    ("KILL", -3),
+    ("LIST", -2),
     ("NO-EVICT", 3),
     ("NO-TOUCH", 3),
+    ("REPLY", 3),
     ("SETINFO", 4),
     ("SETNAME", 3),
 ];
+const SLOWLOG: &[Subcommand] = &[("GET", -2), ("HELP", 2), ("LEN", 2), ("RESET", 2)];
 const COMMAND: &[Subcommand] = &[
     ("COUNT", 2),
     ("DOCS", -2),
@@ -51,6 +55,7 @@ fn subcommands(command: &str) -> &'static [Subcommand] {
         "MEMORY" => MEMORY,
         "OBJECT" => OBJECT,
         "SCRIPT" => SCRIPT,
+        "SLOWLOG" => SLOWLOG,
         _ => &[],
     }
 }

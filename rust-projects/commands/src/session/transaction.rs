@@ -24,6 +24,11 @@ pub(super) struct Transaction {
 }
 
 impl Transaction {
+    /// Returns the number of queued requests.
+    pub(super) fn len(&self) -> usize {
+        self.requests.len()
+    }
+
     /// Queues a request for EXEC. Marks the transaction as failed if it would take more than `max_bytes`.
     pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
         let bytes: usize = args

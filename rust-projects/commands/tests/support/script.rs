@@ -21,7 +21,8 @@ use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
 use commands::{
-    Context, Decision, LocalState, ServerInfo, Session, SessionContext, WatchTable, keyspace,
+    Connections, Context, Decision, LocalState, ServerInfo, Session, SessionContext, WatchTable,
+    keyspace,
 };
 use storage::{Batch, Engine, Limits, MemoryEngine};
 use wire::{Protocol, Reply, RequestParser};
@@ -37,13 +38,23 @@ pub(crate) struct TestHost {
     pub(crate) is_replicated: bool,
 }
 
-impl ServerInfo for TestHost {
+impl Connections for TestHost {
     fn requires_password(&self) -> bool {
         self.password.is_some()
     }
 
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {
+    fn authenticate(&self, _: &Session, user: &[u8], password: &[u8]) -> bool {
         user == b"default" && self.password.as_deref() == Some(password)
+    }
+
+    fn execute(&self, session: &Session, name: (&str, &str), _: &[Bytes]) -> Reply {
+        Reply::bulk(format!("{} {} of client {}", name.0, name.1, session.id()))
+    }
+}
+
+impl ServerInfo for TestHost {
+    fn connections(&self) -> &dyn Connections {
+        self
     }
 
     fn info(&self, sections: &[String]) -> String {

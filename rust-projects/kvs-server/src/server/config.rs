@@ -58,9 +58,9 @@ pub struct Args {
     #[arg(long, value_name = "N", default_value_t = 10_000, value_parser = clap::value_parser!(u32).range(1..))]
     pub max_connections: u32,
 
-    /// Memory for the requests, replies and transactions of all Redis clients together, in MiB; above it, the largest connections are closed
-    #[arg(long, value_name = "MIB", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(16..))]
-    pub max_client_memory_mib: u32,
+    /// Limits for Redis clients.
+    #[command(flatten)]
+    pub clients: resp_server::ClientOptions,
 
     /// Maximum length of a value, in bytes
     #[arg(long, value_name = "BYTES", default_value_t = 512 << 20, value_parser = clap::value_parser!(u64).range(1..=512 << 20))]
@@ -112,8 +112,8 @@ pub struct Config {
     pub password: Option<Secret>,
     /// Maximum number of connections.
     pub max_connections: usize,
-    /// Memory budget of all connections together, in bytes.
-    pub max_client_memory_bytes: usize,
+    /// The memory budget and the threshold of the slow log.
+    pub clients: resp_server::ClientOptions,
     /// Maximum length of a value, in bytes.
     pub max_value_bytes: usize,
     /// Number of threads that serve connections.
@@ -173,7 +173,7 @@ impl Config {
             },
             password,
             max_connections: args.max_connections as usize,
-            max_client_memory_bytes: (args.max_client_memory_mib as usize).saturating_mul(1 << 20),
+            clients: args.clients,
             max_value_bytes: usize::try_from(args.max_value_bytes).unwrap_or(usize::MAX),
             threads: args.threads.map_or_else(default_threads, usize::from),
             idle_timeout: (args.idle_timeout_s > 0)
@@ -181,10 +181,27 @@ impl Config {
         })
     }
 
+    /// Returns the settings for the connections of a server that listens on `port`.
+    pub(crate) fn for_connections(&self, port: u16) -> resp_server::Config {
+        resp_server::Config {
+            port,
+            max_connections: self.max_connections,
+            idle_timeout: self.idle_timeout,
+            password: self.password.clone(),
+            limits: wire::Limits {
+                // The limit also applies to names of commands, keys and options, so it must not be too small for them.
+                max_arg_bytes: self.max_value_bytes.max(64 << 10),
+                max_request_bytes: self.max_message_bytes(),
+                ..wire::Limits::default()
+            },
+            options: self.clients,
+        }
+    }
+
     /// Returns the maximum size of a request or a reply in bytes: half of the memory budget, because the server needs a copy of each message. A
     /// further MiB leaves space for the key of a value of this size.
     pub(crate) fn max_message_bytes(&self) -> usize {
-        self.max_client_memory_bytes / 2 + (1 << 20)
+        self.clients.max_memory_bytes() / 2 + (1 << 20)
     }
 }
 

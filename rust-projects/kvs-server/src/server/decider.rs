@@ -133,7 +133,7 @@ impl Pipeline<'_> {
         host: &dyn ServerInfo,
         replies: &mut Vec<u8>,
     ) -> AfterReply {
-        let protocol = session.protocol();
+        let protocol = session.reply_protocol();
         let state = &mut *self.state;
         state.batch.clear();
         let engine = &*self.decider.engine;
@@ -166,8 +166,8 @@ impl Pipeline<'_> {
         };
         self.script_time += state.scripts.end_request();
         let pending = state.pending.get_mut();
-        if session.protocol() != protocol {
-            // HELLO changes the encoding of later replies only, so finish the earlier replies first.
+        if session.reply_protocol() != protocol {
+            // HELLO and CLIENT REPLY affect later replies only, so finish the earlier replies first.
             pending.submit(engine, self.has_failed);
         }
         if pending.is_submitted() {
@@ -178,7 +178,7 @@ impl Pipeline<'_> {
             pending.submit(engine, self.has_failed);
         }
         if pending.is_submitted() {
-            pending.encode(session.protocol(), replies);
+            pending.encode(session.reply_protocol(), replies);
         }
         then
     }
@@ -203,7 +203,7 @@ impl Pipeline<'_> {
 
     /// Submits the pending changes and appends the missing replies. Returns a position: the replies must not be sent before all changes up to it are
     /// as durable as the sync policy promises.
-    pub(crate) fn finish(mut self, protocol: Protocol, replies: &mut Vec<u8>) -> Seq {
+    pub(crate) fn finish(mut self, protocol: Option<Protocol>, replies: &mut Vec<u8>) -> Seq {
         let pending = self.state.pending.get_mut();
         pending.submit(&*self.decider.engine, self.has_failed);
         pending.encode(protocol, replies);

@@ -4,13 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::Session;
-use resp_server::{Client, Handler, Memory, Next, Requests};
+use resp_server::{Client, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
 use wire::{Reply, Request};
 
 use super::Shared;
 use super::decider::AfterReply;
-use super::stats::add;
 
 /// Maximum number of requests in a burst, which is executed under one lock.
 const BURST_REQUESTS: usize = 1024;
@@ -60,8 +59,16 @@ impl ClientHandler {
             return Err(request);
         }
         let mut count = 0;
+        let mut began = coarse_time();
         let next = loop {
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
+            let (session, ended) = (&self.session, coarse_time());
+            self.client.record_command(session, &request.args);
+            if session.last_command().is_some() {
+                self.client
+                    .record_duration(session, &request.args, 0, ended - began);
+            }
+            began = ended;
             requests.recycle(request);
             count += 1;
             if then == AfterReply::Close {
@@ -85,8 +92,8 @@ impl ClientHandler {
         self.client
             .set_memory(Memory::Session, self.session.memory_bytes());
         self.client.set_memory(Memory::Replies, replies.len());
-        let position = burst.finish(self.session.protocol(), replies);
-        add(&shared.stats.requests, count as u64);
+        let position = burst.finish(self.session.reply_protocol(), replies);
+        self.client.record_session(&self.session);
         Ok(Executed {
             requests: count,
             position,

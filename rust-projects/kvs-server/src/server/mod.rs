@@ -10,7 +10,6 @@ mod handler;
 mod host;
 mod open;
 mod pending;
-mod stats;
 #[cfg(test)]
 mod tests;
 
@@ -20,9 +19,10 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use resp_server::Clients;
+use resp_server::prometheus::Counter;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Runtime};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time;
 
 pub use config::{Args, Config, ConfigError, DEFAULT_ADDR, Sync};
@@ -31,7 +31,6 @@ use committer::Committer;
 use decider::Executor;
 use handler::ClientHandler;
 use host::ServerHost;
-use stats::{Stats, add};
 
 /// Maximum time for which the server waits for background tasks to end, after all connections are closed.
 const TASKS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -75,7 +74,6 @@ struct Shared {
     decider: Executor,
     committer: Arc<Committer>,
     host: ServerHost,
-    stats: Arc<Stats>,
 }
 
 /// Runs a server until SIGTERM or Ctrl-C.
@@ -137,10 +135,7 @@ async fn serve(
     opened: open::OpenEngine,
     committer: &Arc<Committer>,
 ) -> Result<(), ServerError> {
-    let signals = (
-        signal(SignalKind::terminate()).map_err(ServerError::Start)?,
-        signal(SignalKind::interrupt()).map_err(ServerError::Start)?,
-    );
+    let stop = resp_server::stop_signal().map_err(ServerError::Start)?;
     let (listener, addr) = listen(socket, config.addr)?;
     let shared = share(config, opened, committer, addr)?;
     tracing::info!(
@@ -153,7 +148,7 @@ async fn serve(
     );
     tokio::spawn(Arc::clone(committer).relay());
     let expiry = tokio::spawn(expire(Arc::clone(&shared)));
-    serve_clients(&shared, listener, signalled(signals)).await;
+    serve_clients(&shared, listener, stop).await;
     expiry.abort();
     Ok(())
 }
@@ -164,22 +159,9 @@ async fn serve_clients(
     listener: TcpListener,
     stop: impl Future<Output = ()>,
 ) {
-    let config = &shared.host.config;
-    let limits = resp_server::Config {
-        max_connections: config.max_connections,
-        idle_timeout: config.idle_timeout,
-        max_memory_bytes: config.max_client_memory_bytes,
-        requires_password: config.password.is_some(),
-        limits: wire::Limits {
-            // The limit also applies to names of commands, keys and options, so it must not be too small for them.
-            max_arg_bytes: config.max_value_bytes.max(64 << 10),
-            max_request_bytes: config.max_message_bytes(),
-            ..wire::Limits::default()
-        },
-    };
-    let clients = Arc::clone(&shared.stats.clients);
+    let clients = Arc::clone(&shared.host.clients);
     let handler = |client| ClientHandler::new(client, shared);
-    resp_server::serve(listener, limits, clients, ready_ok, handler, stop).await;
+    resp_server::serve(listener, clients, ready_ok, handler, stop).await;
 }
 
 /// Completes the handshake at once, because plain TCP has none.
@@ -208,28 +190,19 @@ fn share(
     committer: &Arc<Committer>,
     addr: SocketAddr,
 ) -> commands::Result<Arc<Shared>> {
-    let stats = Arc::new(Stats::new());
+    let clients = Clients::new(config.for_connections(addr.port()), Arc::default());
     Ok(Arc::new(Shared {
         decider: Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?,
         committer: Arc::clone(committer),
         host: ServerHost {
             config,
-            port: addr.port(),
+            clients: Arc::new(clients),
             engine: opened.engine,
             engine_stats: opened.stats,
             committer: Arc::clone(committer),
-            stats: Arc::clone(&stats),
+            expired_keys: Counter::default(),
         },
-        stats,
     }))
-}
-
-/// Completes when SIGTERM or SIGINT arrives.
-async fn signalled((mut terminate, mut interrupt): (Signal, Signal)) {
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
 }
 
 /// Removes expired keys in small steps, so that a command waits for at most one step.
@@ -244,7 +217,7 @@ async fn expire(shared: Arc<Shared>) {
             match swept {
                 Ok((more, keys)) => {
                     is_failing = false;
-                    add(&shared.stats.expired, keys as u64);
+                    shared.host.expired_keys.add(keys as u64);
                     shared.committer.request_commit();
                     if !more {
                         break;

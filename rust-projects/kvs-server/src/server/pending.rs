@@ -17,7 +17,7 @@ use std::mem;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
-use commands::ServerInfo;
+use commands::{Connections, ServerInfo};
 use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Op, Reader, Result};
 use wire::{Protocol, Reply};
 
@@ -102,12 +102,14 @@ impl Pending {
         }
     }
 
-    /// Appends all replies to `output`. Call it only after all changes were submitted.
-    pub(crate) fn encode(&mut self, protocol: Protocol, output: &mut Vec<u8>) {
+    /// Appends all replies to `output`, or discards them if `protocol` is `None`. Call it only after all changes were submitted.
+    pub(crate) fn encode(&mut self, protocol: Option<Protocol>, output: &mut Vec<u8>) {
         debug_assert!(self.is_submitted());
         self.bytes = 0;
         for (reply, _) in self.replies.drain(..) {
-            reply.encode(protocol, output);
+            if let Some(protocol) = protocol {
+                reply.encode(protocol, output);
+            }
         }
     }
 }
@@ -187,12 +189,8 @@ impl Reader for View<'_> {
 }
 
 impl ServerInfo for View<'_> {
-    fn requires_password(&self) -> bool {
-        self.host.requires_password()
-    }
-
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {
-        self.host.authenticate(user, password)
+    fn connections(&self) -> &dyn Connections {
+        self.host.connections()
     }
 
     fn info(&self, sections: &[String]) -> String {
@@ -257,7 +255,7 @@ mod tests {
     fn finish(pending: &mut Pending, engine: &MemoryEngine) -> String {
         let mut replies = Vec::new();
         pending.submit(engine, false);
-        pending.encode(Protocol::Resp2, &mut replies);
+        pending.encode(Some(Protocol::Resp2), &mut replies);
         String::from_utf8(replies).unwrap()
     }
 

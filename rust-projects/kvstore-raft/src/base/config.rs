@@ -45,9 +45,9 @@ pub struct Config {
     #[arg(long = "segment-mib", value_name = "MIB", default_value = "64",
         value_parser = clap::value_parser!(u64).range(1..=1024).map(|mib| mib << 20))]
     pub segment_bytes: u64,
-    /// Memory for the requests, replies and transactions of all clients together, in MiB; a quarter is for TiKV clients. Above it, the largest connections are closed
-    #[arg(long, value_name = "MIB", default_value_t = 1024, value_parser = clap::value_parser!(u32).range(16..))]
-    pub max_client_memory_mib: u32,
+    /// Limits for Redis clients.
+    #[command(flatten)]
+    pub clients: resp_server::ClientOptions,
     /// Peer address of any node of the cluster to join
     #[arg(
         long,

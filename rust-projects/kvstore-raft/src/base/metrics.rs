@@ -1,56 +1,12 @@
 //! Counters, gauges and histograms of a running node.
 
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use raft::Refused;
 use replica::Answer;
-
-/// Upper bounds of the histogram buckets, in seconds: from a fast disk's sync to a client's timeout.
-pub(crate) const BOUNDS: [f64; 14] = [
-    0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
-];
-
-/// A value that only increases.
-#[derive(Debug, Default)]
-pub(crate) struct Counter(AtomicU64);
-
-impl Counter {
-    pub(crate) fn add(&self, more: u64) {
-        self.0.fetch_add(more, Relaxed);
-    }
-
-    pub(crate) fn get(&self) -> u64 {
-        self.0.load(Relaxed)
-    }
-}
-
-/// A histogram of durations.
-#[derive(Debug, Default)]
-pub(crate) struct Durations {
-    counts: [Counter; BOUNDS.len() + 1],
-    sum_ns: Counter,
-}
-
-impl Durations {
-    pub(crate) fn observe(&self, duration: Duration) {
-        let seconds = duration.as_secs_f64();
-        let bucket = BOUNDS.partition_point(|&bound| bound < seconds);
-        self.counts[bucket].add(1);
-        self.sum_ns
-            .add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
-    }
-
-    /// Returns the number of durations in each bucket. The last bucket counts the durations above all [`BOUNDS`].
-    pub(crate) fn counts(&self) -> Vec<u64> {
-        self.counts.iter().map(Counter::get).collect()
-    }
-
-    pub(crate) fn sum_seconds(&self) -> f64 {
-        Duration::from_nanos(self.sum_ns.get()).as_secs_f64()
-    }
-}
+use resp_server::prometheus::{Counter, Durations};
 
 /// The outcome of a client's request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

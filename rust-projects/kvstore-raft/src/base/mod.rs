@@ -10,7 +10,6 @@ pub(crate) mod handshake;
 pub(crate) mod http_listener;
 pub(crate) mod metrics;
 pub(crate) mod peer_protocol;
-pub(crate) mod prometheus;
 mod request_memory;
 pub(crate) mod tls;
 pub(crate) mod token;

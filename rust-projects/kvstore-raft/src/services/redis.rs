@@ -7,14 +7,14 @@
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use commands::{Admitted, Command, Database, ServerInfo, Session, Version};
+use commands::{Admitted, Command, Connections, Database, ServerInfo, Session, Version};
 use raft::Refused;
 use replica::{Answer, Request};
-use resp_server::{Client, Handler, Memory, Next, Requests, Stats};
-use secrets::Secret;
+use resp_server::{
+    Client, ClientOptions, Clients, Handler, Memory, Next, REDIS_VERSION, Requests, coarse_time,
+};
 use tokio::net::TcpListener;
 use wire::{Limits, Protocol, Reply};
 
@@ -23,8 +23,6 @@ use crate::base::handshake::handshake;
 use crate::base::metrics::Consistency;
 use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, NodeHandle, Status};
 
-/// The Redis version that clients see. Some clients choose their commands according to this version.
-const REDIS_VERSION: &str = "7.0.0";
 /// Maximum number of pipelined commands that are executed together.
 const MAX_GROUP_COMMANDS: usize = 256;
 const MAX_GROUP_BYTES: usize = 1 << 20;
@@ -44,13 +42,14 @@ pub(crate) async fn serve(
     inbox: NodeHandle,
     guard: Guard,
     max_connections: usize,
-    max_memory_bytes: usize,
+    options: ClientOptions,
 ) {
     let config = resp_server::Config {
         max_connections,
-        max_memory_bytes,
+        options,
+        port: listener.local_addr().map_or(0, |addr| addr.port()),
         idle_timeout: None,
-        requires_password: guard.password.is_some(),
+        password: guard.password.as_deref().cloned(),
         limits: Limits {
             max_arg_bytes: MAX_REQUEST_BYTES,
             max_request_bytes: MAX_REQUEST_BYTES,
@@ -58,15 +57,17 @@ pub(crate) async fn serve(
         },
     };
     let stats = Arc::clone(&inbox.metrics().clients);
-    let handler = |client| ClientHandler::new(client, inbox.clone(), guard.password.clone());
+    let clients = Arc::new(Clients::new(config, stats));
+    let all = Arc::clone(&clients);
+    let handler = |client| ClientHandler::new(client, inbox.clone(), Arc::clone(&all));
     match guard.client_tls {
         None => {
             let plain = |socket| ready(Ok(socket));
-            resp_server::serve(listener, config, stats, plain, handler, pending()).await;
+            resp_server::serve(listener, clients, plain, handler, pending()).await;
         }
         Some(acceptor) => {
             let encrypted = move |socket| handshake(acceptor.clone(), socket);
-            resp_server::serve(listener, config, stats, encrypted, handler, pending()).await;
+            resp_server::serve(listener, clients, encrypted, handler, pending()).await;
         }
     }
 }
@@ -78,7 +79,8 @@ struct ClientHandler {
     client: Arc<Client>,
     host: NodeHost,
     inbox: NodeHandle,
-    steps: VecDeque<(Protocol, Step)>,
+    /// Each step with the protocol for its replies; `None` if the client wants no replies.
+    steps: VecDeque<(Option<Protocol>, Step)>,
     /// The database in which all of `steps` start.
     database: Database,
     /// Says whether the connection stays open after the last step.
@@ -119,13 +121,16 @@ impl Handler for ClientHandler {
             self.database = self.session.database();
             self.next = self.plan(requests).await;
             self.report_memory();
+            if !self.steps.is_empty() {
+                self.client.record_session(&self.session);
+            }
         }
         while let Some((protocol, step)) = self.steps.pop_front() {
             match step {
-                Step::Reply(reply) => reply.encode(protocol, replies),
+                Step::Reply(reply) => encode(&reply, protocol, replies),
                 Step::Transaction(commands, kind) => {
                     let reply = self.execute_transaction(commands, kind).await;
-                    reply.encode(protocol, replies);
+                    encode(&reply, protocol, replies);
                 }
                 Step::Group(group) => {
                     let rest = self.execute(group, protocol, replies).await;
@@ -144,15 +149,14 @@ impl Handler for ClientHandler {
 }
 
 impl ClientHandler {
-    fn new(client: Arc<Client>, inbox: NodeHandle, password: Option<Arc<Secret>>) -> Self {
+    fn new(client: Arc<Client>, inbox: NodeHandle, clients: Arc<Clients>) -> Self {
         Self {
             session: Session::new(client.id()),
             client,
             host: NodeHost {
-                password,
+                clients,
                 status: None,
                 version: Version::V0_1,
-                stats: Arc::clone(&inbox.metrics().clients),
             },
             inbox,
             steps: VecDeque::new(),
@@ -189,10 +193,11 @@ impl ClientHandler {
             let admitted = self
                 .session
                 .admit(&request.args, &self.host, MAX_TRANSACTION_BYTES);
+            self.client.record_command(&self.session, &request.args);
             let step = match admitted {
                 Admitted::Reply(reply) | Admitted::Unwatch(reply) => Some(Step::Reply(reply)),
                 Admitted::Close(reply) => {
-                    let last = (self.session.protocol(), Step::Reply(reply));
+                    let last = (self.session.reply_protocol(), Step::Reply(reply));
                     self.steps.push_back(last);
                     return Next::Close;
                 }
@@ -215,7 +220,7 @@ impl ClientHandler {
             if self.session.is_authenticated() {
                 requests.lift_restrictions();
             }
-            let protocol = self.session.protocol();
+            let protocol = self.session.reply_protocol();
             bytes += step.as_ref().map_or(0, Step::memory_bytes);
             self.steps.extend(step.map(|step| (protocol, step)));
             if bytes >= MAX_PLANNED_BYTES || self.may_change_database() {
@@ -246,11 +251,15 @@ impl ClientHandler {
 
     /// Executes commands in the selected database.
     async fn ask_in_database(&self, mut commands: Request, kind: Consistency) -> Answer {
+        let first = commands.first().cloned().unwrap_or_default();
+        let (others, began) = (commands.len().saturating_sub(1), coarse_time());
         let selects = self.database != Database::default();
         if selects {
             commands.insert(0, select(self.database.number()));
         }
         let mut answer = self.ask(commands, kind).await;
+        self.client
+            .record_duration(&self.session, &first, others, coarse_time() - began);
         if selects
             && let Answer::Replies(replies) = &mut answer
             && !replies.is_empty()
@@ -262,9 +271,13 @@ impl ClientHandler {
 
     /// Adds a command to the last group of commands, or begins a new group. `writes` is true if the command may write.
     fn add(&mut self, request: Vec<Bytes>, writes: bool) {
-        let (kind, protocol) = (self.kind(writes), self.session.protocol());
+        let (kind, protocol) = (self.kind(writes), self.session.reply_protocol());
         let group = match self.steps.back_mut() {
-            Some((_, Step::Group(group))) if group.kind == kind && !group.is_full() => group,
+            Some((last, Step::Group(group)))
+                if *last == protocol && group.kind == kind && !group.is_full() =>
+            {
+                group
+            }
             _ => {
                 let group = Group {
                     kind,
@@ -312,7 +325,7 @@ impl ClientHandler {
     async fn execute(
         &self,
         group: Group,
-        protocol: Protocol,
+        protocol: Option<Protocol>,
         replies: &mut Vec<u8>,
     ) -> Option<Group> {
         let Group { commands, kind, .. } = group;
@@ -327,7 +340,7 @@ impl ClientHandler {
             other => vec![refusal(&other); count],
         };
         for result in &results {
-            result.encode(protocol, replies);
+            encode(result, protocol, replies);
         }
         (results.len() < count).then(|| Group {
             commands: reads[results.len()..].to_vec(),
@@ -360,6 +373,13 @@ fn size(request: &[Bytes]) -> usize {
     request.iter().map(Bytes::len).sum::<usize>() + request.len() * ARGUMENT_OVERHEAD_BYTES
 }
 
+/// Appends a reply, unless the client has turned replies off.
+fn encode(reply: &Reply, protocol: Option<Protocol>, replies: &mut Vec<u8>) {
+    if let Some(protocol) = protocol {
+        reply.encode(protocol, replies);
+    }
+}
+
 /// Returns the error reply for a request that was refused, or whose outcome is unknown.
 fn refusal(answer: &Answer) -> Reply {
     match answer {
@@ -376,35 +396,23 @@ fn refusal(answer: &Answer) -> Reply {
     }
 }
 
-/// The password and the status of the node, for the commands AUTH and INFO.
+/// The connections and the status of the node, for commands such as AUTH and INFO.
 struct NodeHost {
-    password: Option<Arc<Secret>>,
+    clients: Arc<Clients>,
     /// Status of the node at the client's last INFO command.
     status: Option<Status>,
     /// The cluster version at the client's last SELECT command.
     version: Version,
-    stats: Arc<Stats>,
 }
 
 impl ServerInfo for NodeHost {
-    fn requires_password(&self) -> bool {
-        self.password.is_some()
+    fn connections(&self) -> &dyn Connections {
+        &*self.clients
     }
 
-    fn authenticate(&self, user: &[u8], password: &[u8]) -> bool {
-        match &self.password {
-            // Always compare the password, so that the response time does not reveal which users exist.
-            Some(expected) => expected.matches(password) & (user == b"default"),
-            None => user == b"default",
-        }
-    }
-
-    fn info(&self, _: &[String]) -> String {
-        let mut text = format!(
-            "# Server\r\nredis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\n# Clients\r\nmem_clients_normal:{}\r\nevicted_clients:{}\r\n# Raft\r\n",
-            self.stats.memory_bytes.load(Ordering::Relaxed),
-            self.stats.evicted.load(Ordering::Relaxed),
-        );
+    fn info(&self, sections: &[String]) -> String {
+        let mut info = self.clients.info(sections);
+        info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
         if let Some(status) = self.status {
             let leader = status
                 .leader
@@ -420,14 +428,19 @@ impl ServerInfo for NodeHost {
                 ("raft_applied", status.applied.to_string()),
                 ("raft_state_hash", format!("{:016x}", status.hash)),
             ] {
-                text.push_str(&format!("{name}:{value}\r\n"));
+                info.set("Raft", name, value);
             }
         }
-        text
+        info.into_text()
     }
 
     fn config(&self) -> Vec<(&'static str, String)> {
-        Vec::new()
+        let mut parameters = self.clients.parameters();
+        parameters.extend([
+            ("appendfsync", "always".to_owned()),
+            ("proto-max-bulk-len", MAX_REQUEST_BYTES.to_string()),
+        ]);
+        parameters
     }
 
     fn version(&self) -> &'static str {
@@ -464,7 +477,7 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let guard = Access::default().guard(addr, addr).unwrap();
-        tokio::spawn(serve(listener, inbox, guard, 10, 1 << 30));
+        tokio::spawn(serve(listener, inbox, guard, 10, ClientOptions::default()));
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.

@@ -27,10 +27,10 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use resp_server::prometheus;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
 
-use crate::base::prometheus;
 use crate::node::request_queue::{NodeHandle, NodeRequest, Report};
 
 /// Time after which a node's thread that does not answer is considered stuck.

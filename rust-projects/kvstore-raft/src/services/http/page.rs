@@ -4,9 +4,10 @@ use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use raft::Role;
+use resp_server::prometheus::Page;
+use resp_server::values;
 
 use crate::base::metrics::{KINDS, Metrics, OUTCOMES, Requests, TIKV_OUTCOMES};
-use crate::base::prometheus::Page;
 use crate::node::request_queue::{NodeHandle, Quota, Report};
 
 const ROLES: [(Role, &str); 4] = [
@@ -49,21 +50,10 @@ const FORMER_NAMES: [(&str, &str); 17] = [
 /// Name and help text of a metric, and a function that reads its value from a quota.
 type Figure = (&'static str, &'static str, fn(&Quota) -> usize);
 
-/// Adds metrics that have a single value. Each line has the kind, the name, the help text and the value of a metric.
-macro_rules! values {
-    ($page:ident; $($kind:ident $name:literal $help:literal = $value:expr;)*) => {
-        $($page.$kind($name, $help).series(&[], $value);)*
-    };
-}
-
 /// Returns the whole page. Without a `report`, the metrics of Raft and of the log are missing.
 pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
     let mut page = Page::default();
-    page.gauge(
-        "kvs_build_info",
-        "Always 1. The label is the version of kvs-node.",
-    )
-    .series(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+    inbox.metrics().clients.add_metrics(&mut page);
     values! { page;
         gauge "kvs_up" "1 if the node's thread responds. If it is 0, the metrics of Raft and the log are missing." = u8::from(report.is_some());
     }
@@ -179,7 +169,6 @@ fn events(page: &mut Page, metrics: &Metrics) {
         gauge "kvs_lock_waiters" "Requests that are waiting for a lock." = metrics.lock_waiters.load(Relaxed);
         counter "kvs_tso_timestamps_total" "Timestamps given to clients; only the leader gives them." = metrics.timestamps.get();
         counter "kvs_requests_rejected_total" "Requests that this node refused because its queue was full. They are also counted in kvs_requests_total." = metrics.no_room.get();
-        gauge "kvs_connected_clients" "Number of connected Redis clients." = metrics.clients.connected.load(Relaxed) as u64;
     }
 }
 

@@ -7,38 +7,95 @@
 //! ```
 
 use std::fmt::{self, Display, Write};
-
-use super::metrics::{BOUNDS, Durations};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// The HTTP content type of the page with the metrics.
-pub(crate) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+pub const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// Name and value of each label of a series.
-pub(crate) type Labels<'a> = &'a [(&'static str, &'a str)];
+pub type Labels<'a> = &'a [(&'static str, &'a str)];
+
+/// Upper bounds of the histogram buckets, in seconds: from a fast disk's sync to a client's timeout.
+pub const BOUNDS: [f64; 14] = [
+    0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0,
+];
+
+/// A value that only increases.
+#[derive(Debug, Default)]
+pub struct Counter(AtomicU64);
+
+impl Counter {
+    /// Increases the value by `more`.
+    pub fn add(&self, more: u64) {
+        self.0.fetch_add(more, Relaxed);
+    }
+
+    /// Returns the current value.
+    pub fn get(&self) -> u64 {
+        self.0.load(Relaxed)
+    }
+}
+
+/// A histogram of durations.
+#[derive(Debug, Default)]
+pub struct Durations {
+    counts: [Counter; BOUNDS.len() + 1],
+    sum_ns: Counter,
+}
+
+impl Durations {
+    /// Counts one duration.
+    pub fn observe(&self, duration: Duration) {
+        let seconds = duration.as_secs_f64();
+        let bucket = BOUNDS.partition_point(|&bound| bound < seconds);
+        self.counts[bucket].add(1);
+        self.sum_ns
+            .add(u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX));
+    }
+
+    /// Returns the number of durations in each bucket. The last bucket counts the durations above all [`BOUNDS`].
+    pub fn counts(&self) -> Vec<u64> {
+        self.counts.iter().map(Counter::get).collect()
+    }
+
+    /// Returns the sum of all durations in seconds.
+    pub fn sum_seconds(&self) -> f64 {
+        Duration::from_nanos(self.sum_ns.get()).as_secs_f64()
+    }
+}
+
+/// Adds metrics that have a single value. Each line has the kind, the name, the help text and the value of a metric.
+#[macro_export]
+macro_rules! values {
+    ($page:ident; $($kind:ident $name:literal $help:literal = $value:expr;)*) => {
+        $($page.$kind($name, $help).series(&[], $value);)*
+    };
+}
 
 /// A page of metrics that is being written.
 #[derive(Default)]
-pub(crate) struct Page(String);
+pub struct Page(String);
 
 /// A metric whose series are being written.
-pub(crate) struct Family<'a> {
+pub struct Family<'a> {
     page: &'a mut String,
     name: &'static str,
 }
 
 impl Page {
     /// Begins a counter: a value that only increases while the process runs. Its name must end with `_total`.
-    pub(crate) fn counter(&mut self, name: &'static str, help: &str) -> Family<'_> {
+    pub fn counter(&mut self, name: &'static str, help: &str) -> Family<'_> {
         self.family(name, "counter", help)
     }
 
     /// Begins a gauge: a value that can increase and decrease.
-    pub(crate) fn gauge(&mut self, name: &'static str, help: &str) -> Family<'_> {
+    pub fn gauge(&mut self, name: &'static str, help: &str) -> Family<'_> {
         self.family(name, "gauge", help)
     }
 
     /// Begins a histogram.
-    pub(crate) fn histogram(&mut self, name: &'static str, help: &str) -> Family<'_> {
+    pub fn histogram(&mut self, name: &'static str, help: &str) -> Family<'_> {
         self.family(name, "histogram", help)
     }
 
@@ -52,20 +109,22 @@ impl Page {
         Family { page, name }
     }
 
-    pub(crate) fn into_text(self) -> String {
+    /// Returns the finished page.
+    pub fn into_text(self) -> String {
         self.0
     }
 }
 
 impl Family<'_> {
-    pub(crate) fn series(self, labels: Labels<'_>, value: impl Display) -> Self {
+    /// Adds the value for one combination of labels.
+    pub fn series(self, labels: Labels<'_>, value: impl Display) -> Self {
         line(self.page, self.name, "", labels, None, &value);
         self
     }
 
     /// Adds a histogram: the count of each bucket, the sum of the durations in seconds, and the total count. The count of a bucket includes
     /// all lower buckets.
-    pub(crate) fn durations(self, labels: Labels<'_>, of: &Durations) -> Self {
+    pub fn durations(self, labels: Labels<'_>, of: &Durations) -> Self {
         let (page, name) = (&mut *self.page, self.name);
         let mut count = 0;
         let bounds = BOUNDS.iter().map(ToString::to_string);
@@ -113,8 +172,6 @@ fn append(page: &mut String, what: fmt::Arguments<'_>) {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[test]

@@ -1,0 +1,184 @@
+//! The text of INFO, and the fields of INFO and CONFIG GET that both servers have. Fields have the names that Redis uses.
+
+use std::fmt::Display;
+use std::sync::atomic::Ordering::Relaxed;
+
+use crate::process::Usage;
+use crate::{Clients, slowlog};
+
+/// The Redis version that clients see. Some clients choose their commands according to this version.
+pub const REDIS_VERSION: &str = "7.0.0";
+
+/// The reply to INFO while it is being collected.
+#[derive(Debug)]
+pub struct Info<'a> {
+    /// The arguments of INFO, in lower case.
+    requested: &'a [String],
+    /// The title of each section, and the names and values of its fields.
+    sections: Vec<(&'static str, Vec<(String, String)>)>,
+}
+
+impl Info<'_> {
+    /// Returns true if the client asked for `section`. Use it to skip fields that are expensive to compute.
+    pub fn wants(&self, section: &str) -> bool {
+        let is_named = |name: &str| {
+            self.requested
+                .iter()
+                .any(|one| one.eq_ignore_ascii_case(name))
+        };
+        let wants_default = self.requested.is_empty() || is_named("default");
+        is_named(section)
+            || is_named("all")
+            || is_named("everything")
+            || (wants_default && section != "Commandstats")
+    }
+
+    /// Adds or replaces a field, if the client asked for its section. Line breaks in `value` become spaces.
+    pub fn set(&mut self, section: &'static str, name: &str, value: impl Display) {
+        if !self.wants(section) {
+            return;
+        }
+        let known = self
+            .sections
+            .iter()
+            .position(|(title, _)| *title == section);
+        let position = known.unwrap_or_else(|| {
+            self.sections.push((section, Vec::new()));
+            self.sections.len() - 1
+        });
+        let fields = &mut self.sections[position].1;
+        fields.retain(|(other, _)| other != name);
+        fields.push((
+            name.to_owned(),
+            value.to_string().replace(['\r', '\n'], " "),
+        ));
+    }
+
+    /// Returns the text of the reply.
+    pub fn into_text(self) -> String {
+        let sections = self.sections.iter().map(|(title, fields)| {
+            let lines = fields
+                .iter()
+                .map(|(name, value)| format!("{name}:{value}\r\n"));
+            format!("# {title}\r\n{}", lines.collect::<String>())
+        });
+        sections.collect::<Vec<_>>().join("\r\n")
+    }
+}
+
+impl Clients {
+    /// Returns the fields of INFO about the process and its connections. `requested` are the arguments of INFO.
+    pub fn info<'a>(&self, requested: &'a [String]) -> Info<'a> {
+        let (config, stats) = (&self.config, &self.stats);
+        let mut info = Info {
+            requested,
+            sections: Vec::new(),
+        };
+        info.set("Server", "redis_version", REDIS_VERSION);
+        info.set("Server", "redis_mode", "standalone");
+        info.set("Server", "os", std::env::consts::OS);
+        info.set("Server", "process_id", std::process::id());
+        info.set("Server", "tcp_port", config.port);
+        info.set(
+            "Server",
+            "uptime_in_seconds",
+            self.started.elapsed().as_secs(),
+        );
+        info.set(
+            "Clients",
+            "connected_clients",
+            stats.connected.load(Relaxed),
+        );
+        // There are no blocking commands, but `redis-cli --stat` needs this field.
+        info.set("Clients", "blocked_clients", 0);
+        info.set("Clients", "maxclients", config.max_connections);
+        if let Some(usage) = Usage::read() {
+            info.set("Memory", "used_memory", usage.resident_bytes);
+            info.set("Memory", "used_memory_rss", usage.resident_bytes);
+            info.set("Memory", "used_memory_peak", usage.peak_resident_bytes);
+            info.set("CPU", "used_cpu_sys", usage.system_seconds);
+            info.set("CPU", "used_cpu_user", usage.user_seconds);
+        }
+        info.set(
+            "Memory",
+            "mem_clients_normal",
+            stats.memory_bytes.load(Relaxed),
+        );
+        // A server accepts clients only after it has opened its data.
+        info.set("Persistence", "loading", 0);
+        info.set(
+            "Stats",
+            "total_commands_processed",
+            stats.commands.total_calls(),
+        );
+        for (name, value) in [
+            ("instantaneous_ops_per_sec", &stats.commands_per_second),
+            ("total_connections_received", &stats.accepted),
+            ("total_net_input_bytes", &stats.bytes_in),
+            ("total_net_output_bytes", &stats.bytes_out),
+            ("rejected_connections", &stats.rejected),
+            ("evicted_clients", &stats.evicted),
+            ("protocol_errors", &stats.protocol_errors),
+            ("acl_access_denied_auth", &stats.auth_failures),
+        ] {
+            info.set("Stats", name, value.load(Relaxed));
+        }
+        // For clients, `master` means that the server accepts writes. Every node of a cluster does.
+        info.set("Replication", "role", "master");
+        for (name, calls, took) in stats.commands.used() {
+            let micros = took.as_micros();
+            let per_call = micros as f64 / calls as f64;
+            let value = format_args!("calls={calls},usec={micros},usec_per_call={per_call:.2}");
+            info.set("Commandstats", &format!("cmdstat_{name}"), value);
+        }
+        info
+    }
+
+    /// Returns the parameters of CONFIG GET that both servers have.
+    pub fn parameters(&self) -> Vec<(&'static str, String)> {
+        let config = &self.config;
+        let timeout = config.idle_timeout.unwrap_or_default();
+        let slow = config.options.slowlog_threshold();
+        vec![
+            // redis-benchmark needs `appendonly` and `save`.
+            ("appendonly", "yes".to_owned()),
+            ("save", String::new()),
+            ("databases", commands::Database::COUNT.to_string()),
+            ("maxclients", config.max_connections.to_string()),
+            (
+                "maxmemory-clients",
+                config.options.max_memory_bytes().to_string(),
+            ),
+            ("port", config.port.to_string()),
+            ("slowlog-log-slower-than", slow.as_micros().to_string()),
+            ("slowlog-max-len", slowlog::MAX_ENTRIES.to_string()),
+            ("timeout", timeout.as_secs().to_string()),
+        ]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn text(requested: &[&str]) -> String {
+        let requested: Vec<_> = requested.iter().map(|&name| name.to_owned()).collect();
+        let mut info = Info {
+            requested: &requested,
+            sections: Vec::new(),
+        };
+        info.set("Server", "a", 1);
+        info.set("Commandstats", "b", 2);
+        info.set("Server", "a", "two\nlines");
+        info.into_text()
+    }
+
+    #[test]
+    fn info_contains_only_the_requested_sections() {
+        let (server, commands) = ("# Server\r\na:two lines\r\n", "# Commandstats\r\nb:2\r\n");
+        assert_eq!(text(&[]), server);
+        assert_eq!(text(&["commandstats"]), commands);
+        assert_eq!(text(&["all"]), format!("{server}\r\n{commands}"));
+        assert_eq!(text(&["other"]), "");
+    }
+}

@@ -1,0 +1,157 @@
+//! MONITOR: sends a line about each command of the server to the clients that asked for it.
+//!
+//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory budget, and have a limit of their own.
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::UNIX_EPOCH;
+
+use bytes::Bytes;
+use commands::Session;
+use tokio::sync::Notify;
+
+use crate::passwords::first_secret_argument;
+use crate::{Client, Memory, lock};
+
+/// Size of the unsent lines at which the server closes a monitor, in bytes.
+const MAX_UNSENT_BYTES: usize = 32 << 20;
+/// Limits of a line: number of arguments, and bytes per argument.
+const MAX_ARGUMENTS: usize = 128;
+const MAX_ARGUMENT_BYTES: usize = 1024;
+
+/// The connections that have sent MONITOR.
+#[derive(Debug, Default)]
+pub(crate) struct Monitors {
+    list: Mutex<Vec<Arc<Client>>>,
+    /// True if the list is not empty. Commands read this flag, so that they usually need no lock.
+    exist: AtomicBool,
+}
+
+/// The part of a connection that receives the lines of MONITOR.
+#[derive(Debug, Default)]
+pub(crate) struct Monitor {
+    is_on: AtomicBool,
+    unsent: Mutex<Vec<u8>>,
+    pub(crate) line_added: Notify,
+}
+
+impl Monitor {
+    pub(crate) fn is_on(&self) -> bool {
+        self.is_on.load(Ordering::Relaxed)
+    }
+}
+
+impl Client {
+    /// Counts the request `args` and shows it to the monitors, unless `session` has refused it. Call it after the session has seen the request.
+    pub fn record_command(&self, session: &Session, args: &[Bytes]) {
+        let Some(command) = session.last_command() else {
+            return;
+        };
+        self.clients.stats.commands.add_call(command);
+        let monitors = &self.clients.monitors;
+        if monitors.exist.load(Ordering::Relaxed) {
+            let line = self.monitor_line(session, args);
+            for monitor in lock(&monitors.list).iter() {
+                monitor.add_monitor_line(&line);
+            }
+        }
+    }
+
+    /// Starts or stops sending the lines of MONITOR to this client.
+    pub(crate) fn set_monitoring(self: &Arc<Self>, is_on: bool) {
+        if self.monitor.is_on() == is_on {
+            return;
+        }
+        let monitors = &self.clients.monitors;
+        let mut list = lock(&monitors.list);
+        self.monitor.is_on.store(is_on, Ordering::Relaxed);
+        if is_on {
+            list.push(Arc::clone(self));
+        } else {
+            list.retain(|other| other.id() != self.id());
+            self.take_monitor_lines();
+        }
+        monitors.exist.store(!list.is_empty(), Ordering::Relaxed);
+    }
+
+    /// Removes and returns the lines that wait to be sent to this client.
+    pub(crate) fn take_monitor_lines(&self) -> Vec<u8> {
+        let mut unsent = lock(&self.monitor.unsent);
+        self.set_memory(Memory::Monitor, 0);
+        std::mem::take(&mut unsent)
+    }
+
+    fn add_monitor_line(&self, line: &[u8]) {
+        if self.is_closing() {
+            return;
+        }
+        let mut unsent = lock(&self.monitor.unsent);
+        if unsent.len() >= MAX_UNSENT_BYTES {
+            tracing::warn!(peer = %self.peer, "closed a connection that reads the output of MONITOR too slowly");
+            self.clients.close(self.id());
+            return;
+        }
+        unsent.extend_from_slice(line);
+        self.set_memory(Memory::Monitor, unsent.len());
+        self.monitor.line_added.notify_one();
+    }
+
+    /// Returns a line such as `+1700000000.000001 [0 127.0.0.1:50000] "GET" "key"`.
+    fn monitor_line(&self, session: &Session, args: &[Bytes]) -> Vec<u8> {
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default();
+        let (seconds, micros) = (now.as_secs(), now.subsec_micros());
+        let (database, peer) = (session.summary().database, self.peer);
+        let mut line = format!("+{seconds}.{micros:06} [{database} {peer}]").into_bytes();
+        for argument in shown_arguments(args, MAX_ARGUMENTS, MAX_ARGUMENT_BYTES) {
+            line.extend(b" \"");
+            for byte in argument {
+                match byte {
+                    b'\'' => line.push(byte),
+                    _ => line.extend(byte.escape_ascii()),
+                }
+            }
+            line.push(b'"');
+        }
+        line.extend(b"\r\n");
+        line
+    }
+}
+
+/// Returns a request as other clients may see it: without passwords, and cut to `max_arguments` arguments of `max_bytes` each.
+pub(crate) fn shown_arguments(
+    args: &[Bytes],
+    max_arguments: usize,
+    max_bytes: usize,
+) -> Vec<Vec<u8>> {
+    let first_secret = first_secret_argument(args).unwrap_or(args.len());
+    let mut shown = Vec::new();
+    for (position, argument) in args.iter().enumerate().take(max_arguments) {
+        shown.push(if position >= first_secret {
+            b"(redacted)".to_vec()
+        } else if argument.len() > max_bytes {
+            let rest = format!("... ({} more bytes)", argument.len() - max_bytes);
+            [&argument[..max_bytes], rest.as_bytes()].concat()
+        } else {
+            argument.to_vec()
+        });
+    }
+    if args.len() > max_arguments {
+        shown.push(format!("... ({} more arguments)", args.len() - max_arguments).into());
+    }
+    shown
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn long_requests_are_shown_shortened() {
+        let args = ["MSET", "abcdefg", "1", "b", "2"].map(Bytes::from);
+        let shown = shown_arguments(&args, 3, 4).join(&b'|');
+        assert_eq!(
+            shown,
+            b"MSET|abcd... (3 more bytes)|1|... (2 more arguments)"
+        );
+    }
+}

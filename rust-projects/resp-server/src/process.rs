@@ -1,0 +1,73 @@
+//! The server's process: its use of memory and processor time, and the signals that stop it.
+
+use std::{fs, io};
+
+use tokio::signal::unix::{SignalKind, signal};
+
+/// Unit of the processor times in `/proc`, which Linux calls `USER_HZ`.
+const TICKS_PER_SECOND: f64 = 100.0;
+
+/// The resources that this process uses.
+#[derive(Debug)]
+pub(crate) struct Usage {
+    pub(crate) resident_bytes: u64,
+    pub(crate) peak_resident_bytes: u64,
+    pub(crate) user_seconds: f64,
+    pub(crate) system_seconds: f64,
+}
+
+impl Usage {
+    /// Returns the current values; `None` if the system has no `/proc`.
+    pub(crate) fn read() -> Option<Self> {
+        let read = |path| fs::read_to_string(path).ok();
+        Self::parse(&read("/proc/self/status")?, &read("/proc/self/stat")?)
+    }
+
+    fn parse(status: &str, stat: &str) -> Option<Self> {
+        let bytes = |name: &str| {
+            let kib = status.split_once(name)?.1.split_whitespace().next()?;
+            Some(kib.parse::<u64>().ok()? << 10)
+        };
+        // The times are fields 14 and 15; see `man 5 proc`. Field 2 is the program's name in parentheses, and may contain spaces.
+        let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);
+        let mut seconds = || Some(fields.next()?.parse::<f64>().ok()? / TICKS_PER_SECOND);
+        Some(Self {
+            resident_bytes: bytes("VmRSS:")?,
+            peak_resident_bytes: bytes("VmHWM:")?,
+            user_seconds: seconds()?,
+            system_seconds: seconds()?,
+        })
+    }
+}
+
+/// Catches SIGTERM and SIGINT from now on. The returned future logs the first of these signals, and then completes.
+///
+/// # Errors
+/// The error of the operating system if the signals cannot be caught.
+pub fn stop_signal() -> io::Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        let name = tokio::select! {
+            _ = terminate.recv() => "SIGTERM",
+            _ = interrupt.recv() => "SIGINT",
+        };
+        tracing::info!("received {name}: stopping");
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn usage_is_converted_to_bytes_and_seconds() {
+        let stat = "1 (a) b) S 4 5 6 7 8 9 10 11 12 13 150 25 16";
+        let usage = Usage::parse("VmHWM:\t 3 kB\nVmRSS:\t 2 kB\n", stat).unwrap();
+        assert_eq!(
+            (usage.resident_bytes, usage.peak_resident_bytes),
+            (2048, 3072)
+        );
+        assert_eq!((usage.user_seconds, usage.system_seconds), (1.5, 0.25));
+    }
+}

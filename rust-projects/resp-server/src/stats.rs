@@ -1,0 +1,123 @@
+//! The counters of a server, and the metrics made from them.
+
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::time::{Duration, Instant};
+
+use commands::CommandId;
+
+use crate::process::Usage;
+use crate::prometheus::{Counter, Page};
+
+/// Counters of a server since its start.
+#[derive(Debug, Default)]
+pub struct Stats {
+    /// Number of open connections.
+    pub connected: AtomicUsize,
+    /// Number of connections accepted.
+    pub accepted: AtomicU64,
+    /// Number of connections closed at once, because too many were open.
+    pub rejected: AtomicU64,
+    /// Number of connections closed because all connections together used too much memory.
+    pub evicted: AtomicU64,
+    /// Part of the memory budget that is in use, in bytes.
+    pub memory_bytes: AtomicUsize,
+    /// Number of bytes received from clients.
+    pub bytes_in: AtomicU64,
+    /// Number of bytes sent to clients.
+    pub bytes_out: AtomicU64,
+    /// Number of connections closed because the client sent invalid RESP or exceeded a limit.
+    pub protocol_errors: AtomicU64,
+    pub(crate) auth_failures: AtomicU64,
+    /// Number of entries that were added to the slow log.
+    pub(crate) slow_commands: AtomicU64,
+    pub(crate) commands_per_second: AtomicU64,
+    pub(crate) commands: CommandStats,
+}
+
+impl Stats {
+    /// Adds the metrics that both servers have to `page`.
+    pub fn add_metrics(&self, page: &mut Page) {
+        page.gauge(
+            "kvs_build_info",
+            "Always 1. The label is the version of the server.",
+        )
+        .series(&[("version", env!("CARGO_PKG_VERSION"))], 1);
+        crate::values! { page;
+            gauge "kvs_connected_clients" "Number of connected Redis clients." = self.connected.load(Relaxed);
+            gauge "kvs_client_memory_bytes" "Part of --max-client-memory-mib that is in use." = self.memory_bytes.load(Relaxed);
+            counter "kvs_connections_rejected_total" "Redis clients refused because too many were connected." = self.rejected.load(Relaxed);
+            counter "kvs_clients_evicted_total" "Connections closed because clients used too much memory." = self.evicted.load(Relaxed);
+            counter "kvs_auth_failures_total" "Wrong passwords from Redis clients." = self.auth_failures.load(Relaxed);
+            counter "kvs_client_received_bytes_total" "Bytes received from Redis clients." = self.bytes_in.load(Relaxed);
+            counter "kvs_client_sent_bytes_total" "Bytes sent to Redis clients." = self.bytes_out.load(Relaxed);
+            counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
+        }
+        let mut commands = page.counter("kvs_commands_total", "Redis commands, by name.");
+        for (name, calls, _) in self.commands.used() {
+            commands = commands.series(&[("command", &name)], calls);
+        }
+        if let Some(usage) = Usage::read() {
+            crate::values! { page;
+                gauge "kvs_resident_memory_bytes" "Resident memory of the process." = usage.resident_bytes;
+                counter "kvs_cpu_seconds_total" "Processor time of the process." = usage.user_seconds + usage.system_seconds;
+            }
+        }
+    }
+
+    /// Updates [`Stats::commands_per_second`] once per second. Never completes.
+    pub(crate) async fn measure_command_rate(&self) {
+        loop {
+            let (began, before) = (Instant::now(), self.commands.total_calls());
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            let calls = self.commands.total_calls() - before;
+            let rate = calls as f64 / began.elapsed().as_secs_f64();
+            self.commands_per_second.store(rate.round() as u64, Relaxed);
+        }
+    }
+}
+
+/// The counters of each command, by [`CommandId::index`].
+#[derive(Debug)]
+pub(crate) struct CommandStats(Vec<CommandCounters>);
+
+#[derive(Debug, Default)]
+struct CommandCounters {
+    calls: Counter,
+    micros: Counter,
+}
+
+impl Default for CommandStats {
+    fn default() -> Self {
+        Self(
+            CommandId::all()
+                .map(|_| CommandCounters::default())
+                .collect(),
+        )
+    }
+}
+
+impl CommandStats {
+    pub(crate) fn add_call(&self, command: CommandId) {
+        self.0[command.index()].calls.add(1);
+    }
+
+    pub(crate) fn add_duration(&self, command: CommandId, took: Duration) {
+        self.0[command.index()].micros.add(took.as_micros() as u64);
+    }
+
+    pub(crate) fn total_calls(&self) -> u64 {
+        self.0.iter().map(|counters| counters.calls.get()).sum()
+    }
+
+    /// Returns the name, the number of calls and the total duration of each command that was called.
+    pub(crate) fn used(&self) -> impl Iterator<Item = (String, u64, Duration)> {
+        let all = CommandId::all().zip(&self.0);
+        all.filter_map(|(command, counters)| {
+            let (calls, took) = (
+                counters.calls.get(),
+                Duration::from_micros(counters.micros.get()),
+            );
+            (calls > 0).then(|| (command.lowercase_name(), calls, took))
+        })
+    }
+}
