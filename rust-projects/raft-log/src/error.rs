@@ -40,7 +40,7 @@ pub enum Error {
     /// The disk is full. Nothing was written, and earlier batches are not affected. Purge old log entries, or free
     /// space in other ways, then append again.
     #[error(
-        "no space left on the device of {path} for the next log segment: purge old entries or free some space, then append again"
+        "no space left on the device of {path} for the Raft log: purge old entries or free some space, then append again"
     )]
     DiskFull {
         /// The directory.

@@ -7,7 +7,9 @@ use std::sync::Arc;
 
 use raft::{Configuration, LogId, Write};
 use storage::file::{DirLock, FileSystem};
-use storage::log::{FRAME_LEN, FrameHead, HEADER_LEN, begin_frame, finish_frame};
+use storage::log::{
+    FRAME_LEN, FrameHead, HEADER_LEN, begin_frame, finish_frame, fit_segment_bytes,
+};
 use storage::{Identity, Owner};
 
 use crate::group::{Extent, GroupState};
@@ -72,11 +74,12 @@ impl RaftLog {
     pub fn open(
         files: Arc<dyn FileSystem>,
         dir: &Path,
-        options: Options,
+        mut options: Options,
     ) -> Result<(Self, Recovered)> {
         files.create_dir_all(dir)?;
         let lock = files.lock_dir(dir)?;
         IDENTITY.claim(&*files, dir)?;
+        options.segment_bytes = fit_segment_bytes(&*files, dir, options.segment_bytes);
         let directory = Directory {
             files,
             path: dir.to_owned(),
@@ -92,8 +95,7 @@ impl RaftLog {
         let active = match active {
             Some(active) => active,
             None => {
-                let capacity = directory.options.segment_bytes;
-                let created = directory.create(next_id, capacity);
+                let created = directory.create(next_id, 0);
                 next_id += 1;
                 created.map_err(|error| full_or(error, dir))?
             }
@@ -115,7 +117,7 @@ impl RaftLog {
         if log.active.is_empty() {
             // If the disk is full, no space is reserved for this segment, so check whether a first frame fits.
             let len = FRAME_LEN + log.encode_state().0.len();
-            if !log.active.has_room(len) {
+            if !log.extend(len)? {
                 return Err(disk_full(dir));
             }
             log.write_state()?;
@@ -213,7 +215,7 @@ impl RaftLog {
         let len = FRAME_LEN + self.encode_state().0.len();
         // Append a list of all groups. It shows at the next open which groups exist, even if earlier frames are damaged
         // by then.
-        if !self.active.is_empty() && self.active.has_room(len) {
+        if !self.active.is_empty() && self.extend(len)? {
             self.write_state()?;
         }
         let sealed = self.active.seal(self.seq);
@@ -316,9 +318,22 @@ impl RaftLog {
     /// segment. `grows` is true if the frame adds entries. On a full disk, only frames without entries may use the
     /// spare segment.
     pub(crate) fn make_room(&mut self, len: usize, grows: bool) -> Result<()> {
-        if self.active.has_room(len) {
-            return Ok(());
+        match self.extend(len)? {
+            true => Ok(()),
+            false => self.rotate(len, grows),
         }
+    }
+
+    /// Tries to make room for a frame of `len` bytes in the active segment, and returns whether there is room.
+    fn extend(&mut self, len: usize) -> Result<bool> {
+        let extended = self
+            .active
+            .extend(len, self.directory.options.segment_bytes);
+        self.or_poison(extended)
+    }
+
+    /// Changes to the next segment. The arguments are those of [`RaftLog::make_room`].
+    pub(crate) fn rotate(&mut self, len: usize, grows: bool) -> Result<()> {
         let state = FRAME_LEN + self.encode_state().0.len();
         let needed = (HEADER_LEN + state + len + FRAME_LEN) as u64;
         if let Err(error) = self.prepare_spare(needed, grows) {
@@ -344,16 +359,16 @@ impl RaftLog {
     fn prepare_spare(&mut self, needed: u64, grows: bool) -> Result<()> {
         let reserved = self.active.reserve_footer();
         self.or_full(reserved)?;
-        let usual = self.directory.options.segment_bytes;
+
         match self.spares.first_mut() {
             Some(spare) => {
                 let reserved = spare.reserve(needed);
                 self.or_full(reserved)?;
             }
-            None => self.create_spare(needed.max(usual))?,
+            None => self.create_spare(needed)?,
         }
         if self.spares.len() < 2 {
-            match self.create_spare(usual) {
+            match self.create_spare(0) {
                 Err(Error::DiskFull { .. }) if !grows => {}
                 created => created?,
             }

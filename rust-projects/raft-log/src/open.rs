@@ -189,11 +189,10 @@ impl Reader<'_> {
         (is_damaged, has_footer)
     }
 
-    /// Prepares a segment for more frames. On a full disk it gets no additional room, and the next frame needs a new
-    /// segment.
+    /// Prepares a segment for more frames. On a full disk it gets no additional room.
     fn reopen(&self, found: &Found, header: SegmentHeader, len: u64) -> Result<Segment> {
         let mut segment = Segment::new(header, found.file.clone(), len, len);
-        match segment.reserve(self.directory.options.segment_bytes) {
+        match segment.reserve(self.directory.initial_bytes()) {
             Ok(()) | Err(storage::Error::DiskFull { .. }) => Ok(segment),
             Err(error) => Err(error.into()),
         }

@@ -17,6 +17,8 @@ use crate::{Error, GroupId, RaftLog, Result};
 /// Old entries are copied to the end of the log if the closed segments take more than this many times the space of all
 /// live entries plus one segment.
 const EXCESS: u64 = 4;
+/// Minimum size in bytes at which the active segment is ended early, because nearly all of its entries are purged.
+const EARLY_END_BYTES: u64 = 512 << 10;
 
 type Entries = BTreeMap<(GroupId, Index), Entry>;
 
@@ -31,6 +33,11 @@ impl RaftLog {
     /// is still usable. [`Error::DiskFull`]; [`Error::Poisoned`].
     pub fn reclaim(&mut self) -> Result<usize> {
         let mut removed = self.remove_unneeded()?;
+        if self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes) {
+            let before = self.closed.len() + 1;
+            self.rotate(0, false)?;
+            removed += before - self.closed.len();
+        }
         while self.is_excessive() && self.move_oldest()? {
             match self.remove_unneeded()? {
                 // No segment could be removed, because the next one does not begin with an intact list of all groups.

@@ -32,9 +32,15 @@ pub(crate) struct Found {
 }
 
 impl Directory {
-    /// Creates a segment file with room for `capacity` bytes. The file survives a power failure once this function has
+    /// Returns the disk space that is allocated for an empty segment, in bytes.
+    pub(crate) fn initial_bytes(&self) -> u64 {
+        self.options.segment_bytes.min(64 << 10)
+    }
+
+    /// Creates a segment file with room for at least `needed` bytes. The file survives a power failure once this function has
     /// returned.
-    pub(crate) fn create(&self, id: u32, capacity: u64) -> storage::Result<Segment> {
+    pub(crate) fn create(&self, id: u32, needed: u64) -> storage::Result<Segment> {
+        let capacity = needed.max(self.initial_bytes());
         let header = SegmentHeader {
             kind: SEGMENT,
             id,
@@ -48,15 +54,10 @@ impl Directory {
     pub(crate) fn list(&self) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         for path in self.files.list(&self.path)? {
-            match path.extension().and_then(|extension| extension.to_str()) {
-                Some("segment-new" | "tmp") => {
-                    self.files.remove(&path)?;
-                }
-                _ => {
-                    if let Some(id) = segment_id(&path) {
-                        found.push(self.find(id, path)?);
-                    }
-                }
+            if log::is_temporary(&path) {
+                self.files.remove(&path)?;
+            } else if let Some(id) = segment_id(&path) {
+                found.push(self.find(id, path)?);
             }
         }
         // Sync the directory, because an earlier process may have created files and ended before it synced the
@@ -180,6 +181,19 @@ impl Segment {
             self.capacity = capacity;
         }
         Ok(())
+    }
+
+    /// Reserves room for a frame of `len` bytes. Returns false if the segment would exceed `segment_bytes`, or if the
+    /// disk is full.
+    pub(crate) fn extend(&mut self, len: usize, segment_bytes: u64) -> storage::Result<bool> {
+        let needed = self.position + (len + FRAME_LEN) as u64;
+        if self.capacity < needed && needed <= segment_bytes {
+            match log::allocate_ahead(&*self.file, needed, segment_bytes) {
+                Err(storage::Error::DiskFull { .. }) => {}
+                allocated => self.capacity = allocated?,
+            }
+        }
+        Ok(self.has_room(len))
     }
 
     /// Reserves room for the footer. A segment that was opened on a full disk may lack it.

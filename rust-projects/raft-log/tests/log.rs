@@ -355,3 +355,17 @@ fn directory_in_use_or_of_another_engine_is_refused() {
     assert!(open(&disk).is_ok());
     assert!(disk.exists(&path).unwrap());
 }
+
+#[test]
+fn log_without_entries_takes_little_disk_space() {
+    let disk = FaultFs::new();
+    let files = std::sync::Arc::new(disk.clone());
+    let (mut log, _) = RaftLog::open(files, &dir(), raft_log::Options::default()).unwrap();
+    assert!(disk.used_bytes() < 200_000);
+    let mut write = entries(1, 1..=1);
+    write.entries[0].payload = raft::Payload::Command(vec![7; 3 << 20].into());
+    log.append(&[(1, write)]).unwrap();
+    log.purge(&[(1, id(1, 1), members([1]))]).unwrap();
+    assert_eq!(log.reclaim().unwrap(), 1);
+    assert!(disk.used_bytes() < 200_000);
+}

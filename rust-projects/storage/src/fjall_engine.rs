@@ -269,6 +269,8 @@ impl FjallEngine {
     /// Opens or creates fjall's own files, without checking the identity of the directory.
     fn open_files(dir: &Path, policy: SyncPolicy, lock: Box<dyn DirLock>) -> Result<Self> {
         let fail = |error| translate("open", dir, error);
+        // fjall would create a directory that other users can read.
+        RealFs.create_dir_all(&dir.join(FILES))?;
         let database = Database::builder(dir.join(FILES)).open().map_err(fail)?;
         let options = KeyspaceCreateOptions::default;
         let store = Arc::new(Store {

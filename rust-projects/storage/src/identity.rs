@@ -11,6 +11,8 @@ use crate::file::FileSystem;
 use crate::{Error, Result};
 
 const FILE_NAME: &str = "KEYPROOF";
+/// The format of an engine's directory after [`Identity::upgrade`].
+const UPGRADED_FORMAT: u32 = 2;
 
 /// The kinds of storage engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -185,17 +187,41 @@ impl Identity {
     /// [`Error::WrongEngine`], [`Error::NoEngine`], [`Error::NotRaftLog`] or [`Error::NewerFormat`] when the directory
     /// belongs to another owner or a newer version; I/O errors.
     pub fn claim(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
+        let supported = match self.owner {
+            Owner::Engine(_) => self.format.max(UPGRADED_FORMAT),
+            Owner::RaftLog => self.format,
+        };
         match Self::read(files, dir)? {
             Some(found) if found.owner != self.owner => Err(self.refuse(dir, found.owner)),
-            Some(found) if found.format > self.format => Err(Error::NewerFormat {
+            Some(found) if found.format > supported => Err(Error::NewerFormat {
                 dir: dir.to_owned(),
                 owner: self.owner,
                 found: found.format,
-                supported: self.format,
+                supported,
             }),
             Some(_) => Ok(()),
             None => self.record(files, dir),
         }
+    }
+
+    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. The engine's files are
+    /// the same in both formats. A server calls this before it stores values that version 0.1 would misread.
+    ///
+    /// # Errors
+    /// As [`Identity::read`].
+    pub fn upgrade(files: &dyn FileSystem, dir: &Path) -> Result<()> {
+        let Some(mut identity) = Self::read(files, dir)? else {
+            return Ok(());
+        };
+        identity.format = identity.format.max(UPGRADED_FORMAT);
+        // At most one byte changes, so this is atomic. It also works on a full disk.
+        let file = files.open(&Self::path(dir))?;
+        file.write_all_at(identity.line().as_bytes(), 0)?;
+        file.sync_data()
+    }
+
+    fn line(self) -> String {
+        format!("keyproof {} {}\n", self.owner.name(), self.format)
     }
 
     fn refuse(self, dir: &Path, found: Owner) -> Error {
@@ -211,8 +237,7 @@ impl Identity {
 
     /// Writes the identity file, and replaces an existing one.
     pub(crate) fn record(self, files: &dyn FileSystem, dir: &Path) -> Result<()> {
-        let line = format!("keyproof {} {}\n", self.owner.name(), self.format);
-        files.write_durably(&Self::path(dir), line.as_bytes())
+        files.write_durably(&Self::path(dir), self.line().as_bytes())
     }
 
     /// Returns the path of the identity file.

@@ -83,6 +83,8 @@ impl SledEngine {
 /// Opens sled's files, and retries while they are locked: sled's threads release its lock some time after its handle is
 /// dropped. The caller holds the lock of the directory, so no other engine can have them open.
 fn open_tree(dir: &Path) -> Result<sled::Db> {
+    // sled would create a directory that other users can read.
+    RealFs.create_dir_all(&dir.join("sled"))?;
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         match sled::Config::new().path(dir.join("sled")).open() {

@@ -5,11 +5,14 @@
 
 mod support;
 
+use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
+use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, SplitMix64};
-use storage::kvs::LogEngine;
+use storage::kvs::{self, LogEngine};
 use storage::{Batch, Durability, Engine, Error, Op, Reader};
 use support::{Map, apply, content, has_extension, open};
 
@@ -205,10 +208,10 @@ fn one_disk_full_error_loses_no_successful_write() {
 fn many_segments_do_not_use_up_the_open_files() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().canonicalize().unwrap();
-    let options = storage::kvs::Options {
+    let options = kvs::Options {
         segment_bytes: 100,
         background: false,
-        ..storage::kvs::Options::small()
+        ..kvs::Options::small()
     };
     let check = |engine: LogEngine| {
         assert!(engine.stats().segments >= 160);
@@ -224,4 +227,35 @@ fn many_segments_do_not_use_up_the_open_files() {
     }
     check(engine);
     check(LogEngine::open(&path, options).unwrap());
+}
+
+#[test]
+fn each_missing_segment_is_noticed() {
+    let (whole, dir) = (FaultFs::new(), Path::new(support::DIR));
+    Run::new(whole.clone()).workload();
+    let segments = support::segments(&whole);
+    assert!(segments.len() > 1);
+    for path in segments {
+        let disk = whole.fork();
+        disk.remove(&path).unwrap();
+        let error = open(&disk).unwrap_err();
+        assert!(matches!(error, Error::Corrupt { path: named, .. } if named == path));
+        let files: Arc<dyn FileSystem> = Arc::new(disk.clone());
+        let repaired = kvs::repair(dir, &files, &mut |_| {}).unwrap();
+        assert!(!repaired.before.is_sound());
+        assert_eq!(repaired.dropped().next().unwrap().path, path);
+        open(&disk).unwrap();
+    }
+}
+
+#[test]
+fn files_of_other_programs_are_not_removed() {
+    let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
+    disk.create_dir_all(dir).unwrap();
+    let paths = ["thesis.tmp", "7.hint", "a.segment-new"].map(|name| dir.join(name));
+    for path in &paths {
+        disk.create(path).unwrap();
+    }
+    Run::new(disk.clone()).workload();
+    assert!(paths.iter().all(|path| disk.exists(path).unwrap()));
 }

@@ -4,13 +4,13 @@
 
 mod support;
 
-use std::path::Path;
+use std::path::PathBuf;
 
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, Error, Reader};
-use support::{DIR, has_extension, open_with};
+use storage::{Batch, Engine, Error, KeyRange, Reader};
+use support::open_with;
 
 const SEGMENT: u64 = 1500;
 const RESERVE: u64 = 2048;
@@ -137,36 +137,85 @@ fn full_disk_after_a_failed_sync_keeps_acknowledged_writes() {
 #[test]
 fn full_disk_delays_hint_files_until_space_is_reserved_again() {
     let disk = FaultFs::new();
-    let no_compaction = Options {
-        garbage_percent: 100,
+    let engine = open(&disk);
+    for number in 0..5 {
+        engine.put(&key(number), &[b'x'; 1000]).unwrap();
+    }
+    drop(engine);
+    // There is enough space for hint files, but not for the larger reserve.
+    leave(&disk, 10 * SEGMENT);
+    let engine = open_with(Options {
+        reserve_bytes: 100 * SEGMENT,
         ..options(&disk)
-    };
-    let engine = open_with(no_compaction).unwrap();
-    for number in 0..180 {
-        engine.put(&key(number), b"").unwrap();
-    }
-    leave(&disk, 0);
-    // Deletes some of the keys of each segment, so that no segment is all garbage.
-    let mut doomed = (0..180).step_by(3).map(key);
-    while engine.stats().reserve_held {
-        let key = doomed.next().expect("deletes use the reserve");
-        engine.write(Batch::new().delete(key)).unwrap();
-    }
-    // Leave enough space for some hint files, but not for allocating the reserved disk space.
-    leave(&disk, RESERVE - 100);
-    let is_hint = |operation: &Operation| {
-        let path = operation.path();
-        has_extension(path, "hint") || has_extension(path, "tmp")
-    };
-    let before = disk.count(is_hint);
+    })
+    .unwrap();
+    let has_hint = |segment: &PathBuf| disk.exists(&segment.with_extension("hint")).unwrap();
     engine.maintain().unwrap();
     assert!(!engine.stats().reserve_held);
-    assert_eq!(disk.count(is_hint), before, "no hint was begun");
+    assert!(!has_hint(&support::segments(&disk)[0]));
     leave(&disk, 100 * SEGMENT);
     engine.maintain().unwrap();
     assert!(engine.stats().reserve_held);
-    let paths = disk.list(Path::new(DIR)).unwrap();
-    let count = |extension: &str| paths.iter().filter(|p| has_extension(p, extension)).count();
-    // Every segment except the active one has a hint file.
-    assert_eq!(count("hint") + 1, count("segment"));
+    assert!(support::segments(&disk).iter().all(has_hint));
+}
+
+/// Opens an engine with the sizes of a server.
+fn open_large(disk: &FaultFs) -> LogEngine {
+    let files = std::sync::Arc::new(disk.clone());
+    open_with(Options {
+        files,
+        background: false,
+        ..Options::default()
+    })
+    .unwrap()
+}
+
+#[test]
+fn small_store_takes_little_space_after_many_overwrites() {
+    let disk = FaultFs::new();
+    let engine = open_large(&disk);
+    for round in 0..4 {
+        assert!(disk.used_bytes() < 5 << 20, "{}", disk.used_bytes());
+        engine.put(&key(round), b"stays").unwrap();
+        for _ in 0..30 {
+            engine.put(b"key", &[b'x'; 50_000]).unwrap();
+        }
+        engine.maintain().unwrap();
+        assert_eq!(engine.stats().segments, 2);
+    }
+}
+
+#[test]
+fn deleting_a_few_values_makes_room_on_a_small_disk() {
+    let disk = FaultFs::new();
+    disk.set_capacity(Some(16 << 20));
+    let engine = open_large(&disk);
+    let put = |number| engine.put(&key(number), &[b'x'; 100_000]);
+    let stored = (0..).find(|&number| put(number).is_err()).unwrap();
+    assert!(stored > 70, "{stored}");
+    for number in [0, 30, 60] {
+        engine.write(Batch::new().delete(key(number))).unwrap();
+    }
+    engine.maintain().unwrap();
+    put(stored).unwrap();
+}
+
+#[test]
+fn deletions_leave_enough_space_to_delete_all_keys() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    leave(&disk, 10 * SEGMENT);
+    let fill = || {
+        (0..)
+            .find(|&number| engine.put(&key(number), b"value").is_err())
+            .unwrap()
+    };
+    let stored = fill();
+    let delete = |number| engine.write(Batch::new().delete(key(number)));
+    assert!((0..stored).step_by(5).any(|number| delete(number).is_err()));
+    engine
+        .write(Batch::new().delete_range(KeyRange::all()))
+        .unwrap();
+    engine.maintain().unwrap();
+    assert!(fill() > stored * 9 / 10);
 }

@@ -88,9 +88,18 @@ pub(crate) fn copy(source: &dyn File, target: &dyn File, len: u64) -> Result<()>
 /// The lock of a directory. It is released on drop, or by the operating system when the process dies.
 pub trait DirLock: Send + Sync + fmt::Debug {}
 
+/// The size of a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskSpace {
+    /// Size of the whole file system in bytes; `u64::MAX` if it is unknown.
+    pub total: u64,
+    /// Number of bytes that an ordinary user can still write; `u64::MAX` if it is unknown.
+    pub available: u64,
+}
+
 /// A tree of directories and files.
 pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
-    /// Creates an empty file for reading and writing; an existing one is truncated.
+    /// Creates an empty file for reading and writing; an existing one is truncated. Only the owner can open a new file.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].
@@ -152,11 +161,14 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// I/O errors.
     fn sync_dir(&self, dir: &Path) -> Result<()>;
 
-    /// Takes the exclusive lock of `dir` (a file `LOCK` inside).
+    /// Takes the exclusive lock of `dir` and of the file `LOCK` in it.
     ///
     /// # Errors
     /// [`crate::Error::Locked`] if the directory is already locked; I/O errors.
     fn lock_dir(&self, dir: &Path) -> Result<Box<dyn DirLock>>;
+
+    /// Returns the size of the disk that contains `dir`.
+    fn space(&self, dir: &Path) -> DiskSpace;
 
     /// Reads the whole file.
     ///

@@ -2,16 +2,42 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::FileExt;
+use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use super::{DirLock, File, FileSystem};
+use super::{DirLock, DiskSpace, File, FileSystem};
 use crate::{Error, Result};
+
+/// Maximum time for which a starting server waits until the operating system has ended a killed predecessor.
+const PREDECESSOR_WAIT: Duration = Duration::from_secs(5);
+/// Maximum time to wait for any other lock. The locks of a killed process are released one after another.
+const LOCK_WAIT: Duration = Duration::from_millis(250);
 
 /// The file system of the operating system.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RealFs;
+
+impl RealFs {
+    /// Waits up to five seconds until no process has locked `dir`. A killed process keeps its locks and ports until the
+    /// operating system has freed its memory.
+    pub fn wait_until_unlocked(self, dir: &Path) {
+        if let Ok(file) = fs::File::open(dir.join("LOCK")) {
+            // The caller gets the error when it locks the directory.
+            let _ = RealLock::take(file, dir, PREDECESSOR_WAIT);
+        }
+    }
+
+    /// Returns a warning for the operator if other users have access to the data directory `dir`.
+    pub fn access_warning(self, dir: &Path) -> Option<String> {
+        let mode = fs::metadata(dir).ok()?.mode();
+        let dir = dir.display();
+        (mode & 0o077 != 0).then(|| {
+            format!("other users have access to the data directory: run `chmod 700 {dir}`")
+        })
+    }
+}
 
 #[derive(Debug)]
 struct RealFile {
@@ -52,11 +78,20 @@ impl File for RealFile {
     }
 
     fn allocate(&self, len: u64) -> Result<()> {
-        if len == 0 {
+        // Skip the bytes that have blocks already: some file systems demand free space for the whole range.
+        let metadata = self.file.metadata().map_err(self.fail("inspect"))?;
+        let has_holes = metadata.blocks() * 512 < metadata.len();
+        let start = if has_holes { 0 } else { metadata.len() };
+        if len <= start {
             // The system call `fallocate` rejects a length of zero.
             return Ok(());
         }
-        match rustix::fs::fallocate(&self.file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, len) {
+        match rustix::fs::fallocate(
+            &self.file,
+            rustix::fs::FallocateFlags::KEEP_SIZE,
+            start,
+            len - start,
+        ) {
             // A file system without `fallocate` reserves no space: a full disk then causes an error at a later write.
             Ok(()) | Err(rustix::io::Errno::OPNOTSUPP) => Ok(()),
             Err(errno) => Err(Error::io("allocate", &self.path, errno.into())),
@@ -76,6 +111,7 @@ fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
     options
         .read(true)
         .write(true)
+        .mode(0o600)
         .create(create)
         .truncate(create);
     let file = options.open(path);
@@ -91,7 +127,26 @@ struct RealLock {
     file: fs::File,
 }
 
-impl DirLock for RealLock {}
+impl RealLock {
+    /// Locks `file`, which belongs to `dir`. Waits at most for `patience` if another process has the lock.
+    fn take(file: fs::File, dir: &Path, patience: Duration) -> Result<Self> {
+        let began = Instant::now();
+        loop {
+            match file.try_lock() {
+                Ok(()) => return Ok(Self { file }),
+                Err(fs::TryLockError::Error(source)) => return Err(Error::io("lock", dir, source)),
+                Err(_) if began.elapsed() >= patience => {
+                    return Err(Error::Locked {
+                        dir: dir.to_owned(),
+                    });
+                }
+                Err(_) => std::thread::sleep(Duration::from_millis(5)),
+            }
+        }
+    }
+}
+
+impl DirLock for (RealLock, Option<RealLock>) {}
 
 impl Drop for RealLock {
     fn drop(&mut self) {
@@ -120,7 +175,8 @@ impl FileSystem for RealFs {
         let mut paths = Vec::new();
         for entry in fs::read_dir(dir).map_err(fail)? {
             let entry = entry.map_err(fail)?;
-            if entry.file_type().map_err(fail)?.is_file() {
+            let kind = entry.file_type().map_err(fail)?;
+            if kind.is_file() || (kind.is_symlink() && entry.path().is_file()) {
                 paths.push(entry.path());
             }
         }
@@ -155,7 +211,7 @@ impl FileSystem for RealFs {
             None => return Ok(()),
         };
         self.create_dir_all(parent)?;
-        match fs::create_dir(dir) {
+        match fs::DirBuilder::new().mode(0o700).create(dir) {
             Err(source) if source.kind() != io::ErrorKind::AlreadyExists => {
                 Err(Error::io("create directory", dir, source))
             }
@@ -174,16 +230,30 @@ impl FileSystem for RealFs {
         let file = fs::OpenOptions::new()
             .read(true)
             .write(true)
+            .mode(0o600)
             .create(true)
             .truncate(false)
             .open(&path)
             .map_err(|source| Error::io("open", &path, source))?;
-        match file.try_lock() {
-            Ok(()) => Ok(Box::new(RealLock { file })),
-            Err(fs::TryLockError::WouldBlock) => Err(Error::Locked {
-                dir: dir.to_owned(),
-            }),
-            Err(fs::TryLockError::Error(source)) => Err(Error::io("lock", &path, source)),
+        let file = RealLock::take(file, dir, LOCK_WAIT)?;
+        // Lock the directory too, because an operator may remove the file. Some network file systems cannot do this.
+        let directory = fs::File::open(dir).map_err(|source| Error::io("open", dir, source))?;
+        match RealLock::take(directory, dir, LOCK_WAIT) {
+            Err(error @ Error::Locked { .. }) => Err(error),
+            directory => Ok(Box::new((file, directory.ok()))),
+        }
+    }
+
+    fn space(&self, dir: &Path) -> DiskSpace {
+        match rustix::fs::statvfs(dir) {
+            Ok(disk) if disk.f_blocks > 0 => DiskSpace {
+                total: disk.f_blocks.saturating_mul(disk.f_frsize),
+                available: disk.f_bavail.saturating_mul(disk.f_frsize),
+            },
+            _ => DiskSpace {
+                total: u64::MAX,
+                available: u64::MAX,
+            },
         }
     }
 }
@@ -191,6 +261,37 @@ impl FileSystem for RealFs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn directory_stays_locked_if_the_lock_file_is_removed() {
+        let dir = tempfile::tempdir().unwrap();
+        let _lock = RealFs.lock_dir(dir.path()).unwrap();
+        fs::remove_file(dir.path().join("LOCK")).unwrap();
+        assert!(matches!(
+            RealFs.lock_dir(dir.path()),
+            Err(Error::Locked { .. })
+        ));
+    }
+
+    #[test]
+    fn only_the_owner_can_open_new_files_and_directories() {
+        let parent = tempfile::tempdir().unwrap();
+        let (dir, file) = (parent.path().join("data"), parent.path().join("file"));
+        RealFs.create_dir_all(&dir).unwrap();
+        RealFs.create(&file).unwrap();
+        assert_eq!(file.metadata().unwrap().mode() & 0o777, 0o600);
+        assert_eq!(RealFs.access_warning(&dir), None);
+        assert!(RealFs.access_warning(Path::new("/")).is_some());
+    }
+
+    #[test]
+    fn list_follows_symbolic_links_to_files() {
+        let dir = tempfile::tempdir().unwrap();
+        let paths = ["file", "link"].map(|name| dir.path().join(name));
+        RealFs.create(&paths[0]).unwrap();
+        std::os::unix::fs::symlink(&paths[0], &paths[1]).unwrap();
+        assert_eq!(RealFs.list(dir.path()).unwrap(), paths);
+    }
 
     #[test]
     fn lock_is_released_even_if_a_child_process_has_the_file_open() {

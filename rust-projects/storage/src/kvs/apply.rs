@@ -10,6 +10,7 @@ use super::format::{CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record
 use super::index::{Version, WARM};
 use super::pending::{Pending, PendingFrame};
 use super::read::{Scan, Step};
+use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer, put_len, tombstone_len};
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
@@ -30,11 +31,10 @@ impl WriteInput<'_> {
         }
     }
 
-    /// Returns true if the write stores a value; false if it only deletes keys.
-    pub(super) fn grows(self) -> bool {
+    pub(super) fn purpose(self) -> Purpose {
         match self {
-            Self::Put { .. } => true,
-            Self::Batch(batch) => batch.ops().iter().any(|op| matches!(op, Op::Put { .. })),
+            Self::Put { .. } => Purpose::Growth,
+            Self::Batch(batch) => Purpose::of(batch),
         }
     }
 

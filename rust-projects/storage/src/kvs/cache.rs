@@ -342,7 +342,7 @@ mod tests {
     }
 
     fn segment(fs: &FaultFs, id: u32) -> Segment {
-        Segment::create_log(fs, Path::new("/"), id, 0, 1 << 20).unwrap()
+        Segment::create_log(fs, Path::new("/"), id, 0, 0, 1 << 20).unwrap()
     }
 
     /// Appends a value of `len` bytes to the segment. The first byte of the value is `mark`.

@@ -7,9 +7,10 @@ use std::sync::atomic::Ordering;
 use super::IDENTITY;
 use super::format::HEADER_LEN;
 use super::hint::hint_path;
-use super::segment::{Segment, is_log};
+use super::segment::{Segment, is_log, segment_id};
+use super::segment_list;
 use super::shared::{EngineInner, lock};
-use crate::{Error, Result};
+use crate::{Error, Identity, Result};
 
 impl EngineInner {
     pub(super) fn checkpoint(&self, dir: &Path) -> Result<()> {
@@ -30,9 +31,17 @@ impl EngineInner {
                 self.link(segment, dir)?;
             }
         }
-        files.sync_dir(dir)?;
+        let ids: Vec<_> = files
+            .list(dir)?
+            .iter()
+            .filter_map(|path| segment_id(path))
+            .collect();
+        // This also syncs the names of the segments.
+        segment_list::write(files, dir, &ids)?;
         // Write the identity file last: an interrupted copy has none, so the engine refuses to open the copy.
-        IDENTITY.record(files, dir)
+        Identity::read(files, &self.dir)?
+            .unwrap_or(IDENTITY)
+            .record(files, dir)
     }
 
     fn link(&self, segment: &Segment, dir: &Path) -> Result<()> {

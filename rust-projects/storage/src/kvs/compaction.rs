@@ -21,6 +21,7 @@ use super::format::{Change, Frame, HEADER_LEN, PlacedRecord};
 use super::hint::hint_path;
 use super::index::{Entry, Version};
 use super::output::Output;
+use super::reserve::Purpose;
 use super::segment::{self, Segment};
 use super::shared::{EngineInner, Writer, lock, put_len, tombstone_len};
 use crate::{Error, Result, Seq};
@@ -31,6 +32,10 @@ const PUBLISH_SLICE: usize = 256;
 const MOST_READ: u64 = 1 << 30;
 /// Minimum share of garbage in a segment, in percent. Compaction does not read segments with less garbage.
 const LEAST_GARBAGE: u64 = 10;
+/// Minimum garbage in bytes for which the active segment is ended early, if the disk has enough space.
+const LEAST_ACTIVE_GARBAGE: u64 = 1 << 20;
+/// A segment is small if it has less than the usual size divided by this number.
+const SMALL_DIVISOR: u64 = 64;
 
 /// A callback that limits the speed of compaction. It receives the number of bytes just read or written, and returns
 /// `false` to cancel.
@@ -102,10 +107,8 @@ impl EngineInner {
         if is_full(&compacted) && victims.len() > 1 {
             compacted = self.replace(first, pace);
         }
-        // The output can need slightly more space than was reserved, for frame headers and batch numbers.
-        if is_full(&compacted) && self.reserve.give_up()? {
-            compacted = self.replace(first, pace);
-        }
+        // The files must be closed, so that removing them frees their space.
+        drop(victims);
         let outcome = compacted.and_then(|segments| {
             *replaced = segments;
             let is_done = replaced.is_some();
@@ -115,7 +118,7 @@ impl EngineInner {
             }
             removed.map(|()| is_done)
         });
-        let _ = self.reserve.take();
+        let _ = self.resize_reserve();
         outcome
     }
 
@@ -134,7 +137,7 @@ impl EngineInner {
             return copied.map(|_| None);
         }
         if let Some(mut output) = output {
-            let segment = output.finish(&self.reserve).map_err(|error| match error {
+            let segment = output.finish().map_err(|error| match error {
                 Error::DiskFull { .. } => error,
                 // After a failed sync the content of the disk is unknown; refuse all further writes.
                 error => self.poison(&error),
@@ -143,6 +146,7 @@ impl EngineInner {
             // new name already: after a restart, its old values would bring back keys that were deleted in the
             // meantime.
             output.give_name().map_err(|error| self.poison(&error))?;
+            segment.reopen_file(&*self.options.files);
             self.publish(segment, &plan);
             plan.moves = Vec::new();
         }
@@ -164,10 +168,11 @@ impl EngineInner {
             .iter()
             .map(|victim| victim.live.load(Ordering::Relaxed).max(0) as u64);
         let capacity = live.sum();
-        self.reserve.create_with(false, || {
+        self.reserve.retry(Purpose::Essential, || {
             let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
             Output::create(
                 &self.options.files,
+                &self.reserve,
                 &self.dir,
                 id,
                 self.options.entropy,
@@ -176,8 +181,41 @@ impl EngineInner {
         })
     }
 
+    /// If disk space is scarce, returns the share of garbage in percent from which compacting a segment frees space.
+    fn least_garbage_if_scarce(&self) -> Option<u64> {
+        let available = self.options.files.space(&self.dir).available;
+        let is_scarce = !self.reserve.is_held() || self.segments.sum(Segment::garbage) > available;
+        // Compaction adds a batch number of about four bytes to each record.
+        let added = 4 * self.counters.keys.load(Ordering::Relaxed);
+        is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
+    }
+
+    /// Ends the active segment before it is full, so that compaction can free its garbage. Does so only if disk space
+    /// is scarce, or if the engine `is_idle` and this garbage is larger than all live data.
+    pub(super) fn end_wasteful_segment(&self, is_idle: bool) -> Result<()> {
+        let (active, _) = self.active_end();
+        let garbage = active.garbage();
+        let is_wasteful = match self.least_garbage_if_scarce() {
+            Some(least) => {
+                active.garbage_percent() >= least
+                    && garbage > self.options.segment_bytes / SMALL_DIVISOR
+            }
+            None => {
+                is_idle
+                    && garbage > LEAST_ACTIVE_GARBAGE.max(self.segments.sum(Segment::live_bytes))
+            }
+        };
+        if is_wasteful {
+            self.check_poison()?;
+            self.rotate(&lock(&self.rotation), Purpose::Essential, 0)?;
+            self.commit(false)?;
+        }
+        Ok(())
+    }
+
     /// Returns the segments to compact now. These are the segments without live records and, if the share of garbage in
-    /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage.
+    /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage. If disk space is
+    /// scarce, less garbage is enough.
     fn victims(&self) -> Vec<Arc<Segment>> {
         let active = lock(&self.writer).active.id();
         let oldest = self.snapshots.oldest();
@@ -189,13 +227,21 @@ impl EngineInner {
         let size: u64 = sealed.iter().map(|segment| segment.size()).sum();
         let garbage: u64 = sealed.iter().map(|segment| segment.garbage()).sum();
         let overall = garbage * 100 > size * self.options.garbage_percent;
-        let share = |segment: &Segment| segment.garbage() * 100 / segment.size().max(1);
+        let share = Segment::garbage_percent;
+        let scarce = self.least_garbage_if_scarce();
+        let least = scarce
+            .into_iter()
+            .chain(overall.then_some(LEAST_GARBAGE))
+            .min();
+        let is_wasteful = |segment: &Segment| {
+            segment.live_bytes() == 0 || least.is_some_and(|least| share(segment) >= least)
+        };
+        // Small segments are compacted together with the others, so that their number does not grow without limit.
+        let is_small =
+            |segment: &Segment| segment.size() < self.options.segment_bytes / SMALL_DIVISOR;
         let mut candidates: Vec<_> = sealed
             .into_iter()
-            .filter(|segment| match segment.live.load(Ordering::Relaxed) {
-                ..=0 => true,
-                _ => overall && share(segment) >= LEAST_GARBAGE,
-            })
+            .filter(|segment| is_wasteful(segment) || (scarce.is_none() && is_small(segment)))
             // Skip a segment if it contains superseded records that the oldest open snapshot still needs.
             .filter(|segment| {
                 let pinned = *lock(&segment.pinned_by);
@@ -203,8 +249,14 @@ impl EngineInner {
             })
             .cloned()
             .collect();
-        candidates.sort_by_key(|segment| std::cmp::Reverse(share(segment)));
-        let mut room = self.options.segment_bytes as i64;
+        candidates.sort_by_cached_key(|segment| {
+            std::cmp::Reverse((is_wasteful(segment), share(segment)))
+        });
+        if !candidates.first().is_some_and(|first| is_wasteful(first)) {
+            return Vec::new();
+        }
+        // If disk space is scarce, copy the records of only one segment.
+        let mut room = scarce.map_or(self.options.segment_bytes as i64, |_| 1);
         let mut read = 0;
         candidates
             .into_iter()
@@ -315,13 +367,10 @@ impl EngineInner {
             return Ok(());
         };
         self.check_poison()?;
-        match self.remove_files(segments) {
-            // Some file systems need free space to remove a file.
-            Err(Error::DiskFull { .. }) if self.reserve.give_up()? => {
-                self.remove_files(segments)?;
-            }
-            removed => removed?,
-        }
+        self.list_segments()?;
+        // Some file systems need free space to remove a file.
+        self.reserve
+            .retry(Purpose::Essential, || self.remove_files(segments))?;
         self.counters
             .compacted_segments
             .fetch_add(segments.len() as u64, Ordering::Relaxed);

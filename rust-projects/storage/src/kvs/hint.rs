@@ -308,8 +308,12 @@ pub(super) fn write_hint(
     reserve: &Reserve,
 ) -> Result<bool> {
     match encode_hint(segment)? {
-        Some(hint) => reserve.while_held(|| store_hint(files, segment, &hint)),
         None => Ok(true),
+        Some(_) if !reserve.is_held() => Ok(false),
+        Some(hint) => match store_hint(files, segment, &hint) {
+            Ok(()) | Err(Error::DiskFull { .. }) => Ok(true),
+            Err(error) => Err(error),
+        },
     }
 }
 

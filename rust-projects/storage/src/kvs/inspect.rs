@@ -9,6 +9,7 @@ use super::format::{FrameKind, HEADER_LEN, Header, SegmentKind};
 use super::hint::{self, Hint, HintBuilder, hint_path};
 use super::recovery::tail_candidates;
 use super::segment::{self, ScanEnd, segment_id};
+use super::segment_list;
 use super::verify::{Finding, FindingKind, HintState, Progress, Report, SegmentReport};
 use super::walk::Walk;
 use crate::file::{DirLock, File, FileSystem};
@@ -51,12 +52,13 @@ pub(super) fn inspect(
     let lock = files.lock_dir(dir)?;
     let mut found = Vec::new();
     for path in files.list(dir)? {
-        match (segment_id(&path), path.extension().and_then(|e| e.to_str())) {
-            (Some(id), _) => found.push(Found::read(files, path, id)?),
-            (None, Some("segment-new" | "tmp")) => findings.push(leftover(files, &path)?),
-            _ => {}
+        if let Some(id) = segment_id(&path) {
+            found.push(Found::read(files, path, id)?);
+        } else if crate::log::is_temporary(&path) {
+            findings.push(leftover(files, &path)?);
         }
     }
+    check_list(files, dir, &mut findings)?;
     found.sort_by(|a, b| (a.id, &a.path).cmp(&(b.id, &b.path)));
     let tails = tail_candidates(found.iter().map(Found::place));
     let total = found.iter().map(|segment| segment.len).sum();
@@ -108,6 +110,21 @@ fn check_identity(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding
     let bytes = if exists { files.open(&path)?.len()? } else { 0 };
     findings.push(Finding::new(FindingKind::Identity, &path, 0, bytes, what));
     Ok(false)
+}
+
+/// Adds a finding for each missing segment, or for a damaged list of segments.
+fn check_list(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding>) -> Result<()> {
+    for path in segment_list::missing(files, dir)? {
+        let what = segment_list::MISSING;
+        findings.push(Finding::new(FindingKind::SegmentMissing, &path, 0, 0, what));
+    }
+    if segment_list::read(files, dir)?.is_none() {
+        let path = segment_list::path(dir);
+        let bytes = files.open(&path)?.len()?;
+        let what = "the list of segments is damaged, so a missing segment cannot be noticed";
+        findings.push(Finding::new(FindingKind::HintUnused, &path, 0, bytes, what));
+    }
+    Ok(())
 }
 
 fn leftover(files: &dyn FileSystem, path: &Path) -> Result<Finding> {

@@ -18,6 +18,10 @@ const HURRY: u64 = 4;
 /// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
 const RETRY: Duration = Duration::from_secs(1);
 
+/// The engine is idle if less than [`IDLE_BYTES`] were written during this time.
+const IDLE_TIME: Duration = Duration::from_secs(2);
+const IDLE_BYTES: u64 = 64 << 10;
+
 /// A signal that wakes the background thread.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
@@ -96,6 +100,7 @@ fn run(shared: &EngineInner) {
     };
     let mut rest_until = Instant::now();
     let (mut scrubber, mut next_scrub) = (Scrubber::new(), Instant::now() + scrub::STEP_PAUSE);
+    let (mut busy_at, mut busy_end) = (Instant::now(), 0);
     while shared.pause(tick) {
         if let SyncPolicy::Interval(interval) = shared.options.sync
             && synced.elapsed() >= interval
@@ -107,6 +112,10 @@ fn run(shared: &EngineInner) {
         if Instant::now() < rest_until {
             continue;
         }
+        let end = lock(&shared.writer).position;
+        if end.abs_diff(busy_end) >= IDLE_BYTES {
+            (busy_at, busy_end) = (Instant::now(), end);
+        }
         let pace = Pacer {
             shared,
             began: Instant::now(),
@@ -114,7 +123,7 @@ fn run(shared: &EngineInner) {
         };
         // On a full disk or a damaged file the work is tried again later. Until it succeeds, `Stats::maintenance_error`
         // has the reason.
-        let outcome = shared.maintain(&|bytes| pace.spend(bytes));
+        let outcome = shared.maintain(busy_at.elapsed() >= IDLE_TIME, &|bytes| pace.spend(bytes));
         if let Err(error) = &outcome {
             shared.record_damage(error);
             rest_until = Instant::now() + RETRY;
@@ -180,13 +189,16 @@ impl EngineInner {
 
     /// Does all background work that is due: allocates the disk-space reserve, writes the hint files of sealed
     /// segments, and compacts until there is little garbage. `pace` limits the speed of compaction.
-    pub(super) fn maintain(&self, pace: super::compaction::Pace<'_>) -> Result<()> {
-        let _ = self.reserve.take();
+    pub(super) fn maintain(&self, is_idle: bool, pace: super::compaction::Pace<'_>) -> Result<()> {
+        let _ = self.resize_reserve();
         let waiting = std::mem::take(&mut *lock(&self.waiting_tombstones));
         self.retry_tombstones(&waiting);
         self.write_hints()?;
+        // If the disk is too full for a new segment, compaction of the other segments must still run.
+        let ended = self.end_wasteful_segment(is_idle);
         while self.compact(pace)? {}
-        Ok(())
+        self.list_segments()?;
+        ended
     }
 
     fn write_hints(&self) -> Result<()> {

@@ -33,7 +33,7 @@
 //! | `format`, `segment`, `hint` | the bytes on disk: `docs/format-kvs.md` |
 //! | `index`, `snapshot`, `read`, `cache` | keys in memory and how readers use them |
 //! | `shared`, `pending` | the write path: apply now, commit in groups |
-//! | `recovery`, `sweep` | which data is valid after a crash |
+//! | `recovery`, `sweep`, `segment_list` | which data is valid after a crash |
 //! | `compaction`, `output`, `reserve`, `maintenance` | getting rid of garbage, also on a full disk |
 //! | `verify`, `inspect`, `walk`, `repair` | finding damage and salvaging what is intact |
 
@@ -53,8 +53,9 @@ mod read;
 mod recovery;
 mod repair;
 mod reserve;
-pub mod scrub;
-mod segment;
+mod scrub;
+pub mod segment;
+mod segment_list;
 mod shared;
 mod snapshot;
 mod sweep;
@@ -72,6 +73,7 @@ use bytes::Bytes;
 pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
 pub use repair::{Action, RepairReport, plan_repair, repair};
+pub use reserve::{Purpose, Reserve};
 pub use verify::{Finding, FindingKind, HintState, Progress, Report, SegmentReport, verify};
 
 use self::apply::WriteInput;
@@ -81,7 +83,6 @@ use self::maintenance::{Background, Signal};
 use self::pending::Ring;
 use self::read::{Position, View};
 use self::recovery::{Recovered, recover};
-use self::reserve::Reserve;
 use self::segment::{Segment, SegmentSet, segment_id};
 use self::shared::{Counters, EngineInner, Group, Writer, lock};
 use self::snapshot::{Pin, Registry};
@@ -121,18 +122,28 @@ impl LogEngine {
         files.create_dir_all(dir)?;
         let dir_lock = files.lock_dir(dir)?;
         claim(&*files, dir)?;
-        let mut recovered = recover(&files, dir)?;
+        options.segment_bytes = crate::log::fit_segment_bytes(&*files, dir, options.segment_bytes);
+        let reserve = match &options.shared_reserve {
+            Some(shared) => {
+                // The engine may have had a reserve of its own before.
+                let _ = files.remove(&dir.join(reserve::FILE_NAME));
+                Arc::clone(shared)
+            }
+            None => Reserve::open(&files, dir, options.reserve_bytes),
+        };
+        let mut recovered = reserve.retry(Purpose::Essential, || recover(&files, dir))?;
         recovered.recovery.took = began.elapsed();
-        let reserve = Reserve::new(&files, dir, options.reserve_bytes);
-        let active = active_segment(dir, &options, &mut recovered)?;
+        let active = reserve.retry(Purpose::Essential, || {
+            active_segment(dir, &options, &mut recovered)
+        })?;
         recovered
             .segments
             .retain(|segment| segment.id() != active.id());
         recovered.segments.push(Arc::clone(&active));
-        // Ignore an error: the engine must also open if the disk has no space for the reserve.
-        let _ = reserve.take();
         let background = options.background;
         let shared = Arc::new(share(dir, options, dir_lock, reserve, recovered, active));
+        // Ignore an error: the engine must also open if the disk has no space for the reserve.
+        let _ = shared.resize_reserve();
         let background = background.then(|| Background::start(&shared)).transpose()?;
         let view = |position| {
             Arc::new(View {
@@ -197,7 +208,7 @@ impl LogEngine {
     /// # Errors
     /// I/O errors; [`Error::Corrupt`] when compaction meets a damaged segment.
     pub fn maintain(&self) -> Result<()> {
-        self.shared.maintain(&|_| true)
+        self.shared.maintain(true, &|_| true)
     }
 
     /// Closes the engine cleanly: makes everything durable, ends the log with a footer, and writes the hint file of the
@@ -208,6 +219,14 @@ impl LogEngine {
     pub fn close(self) -> Result<()> {
         self.closer.close()
     }
+}
+
+/// Returns whether `path` has the name of a file that the engine creates.
+pub fn is_engine_file(path: &Path) -> bool {
+    let stem = path.file_stem().and_then(|stem| stem.to_str());
+    segment_id(&path.with_extension("segment")).is_some()
+        || matches!(stem, Some("KEYPROOF" | "LOCK" | reserve::FILE_NAME))
+        || path.ends_with(segment_list::path(Path::new("")))
 }
 
 /// Writes the identity file of a new directory, or checks the existing one.
@@ -232,7 +251,7 @@ fn share(
     dir: &Path,
     options: Options,
     dir_lock: Box<dyn DirLock>,
-    reserve: Reserve,
+    reserve: Arc<Reserve>,
     recovered: Recovered,
     active: Arc<Segment>,
 ) -> EngineInner {
@@ -252,6 +271,7 @@ fn share(
         damage: Mutex::new(None),
         snapshots: Registry::default(),
         reserve,
+        listed: Mutex::new(recovered.listed),
         writer: Mutex::new(Writer {
             position: active.size(),
             active,
@@ -294,7 +314,14 @@ fn active_segment(
     let id = recovered.next_segment;
     recovered.next_segment += 1;
     let (files, capacity) = (&*options.files, options.segment_bytes);
-    let created = Segment::create_log(files, dir, id, options.entropy, capacity);
+    let created = Segment::create_log(
+        files,
+        dir,
+        id,
+        options.entropy,
+        format::HEADER_LEN as u64,
+        capacity,
+    );
     match (created, &recovered.tail) {
         // The engine also opens on a full disk: the next write tries again to create a segment.
         (Err(Error::DiskFull { .. }), Some(tail)) => reopen(tail, options),
@@ -305,12 +332,7 @@ fn active_segment(
 /// Prepares the last segment of the log for more frames.
 fn reopen(tail: &Arc<Segment>, options: &Options) -> Result<Arc<Segment>> {
     let file = options.files.open(&tail.path)?;
-    // On a full disk no space can be reserved for this segment, so the next write tries to create a new segment.
-    let capacity = match file.allocate(options.segment_bytes) {
-        Ok(()) => options.segment_bytes,
-        Err(Error::DiskFull { .. }) => tail.size(),
-        Err(error) => return Err(error),
-    };
+    let capacity = options.segment_bytes;
     let segment = Segment::new(tail.header, tail.path.clone(), file, capacity, tail.size());
     segment
         .live
@@ -335,6 +357,8 @@ impl Closer {
         if shared.poison.get().is_some() {
             return shared.check_poison();
         }
+        // Ignore an error: the old list is still valid, it only lacks the newest segments.
+        let _ = shared.list_segments();
         if let Some(last) = shared.finish()? {
             let files = &*shared.options.files;
             let _ = files.remove(&hint_path(&last.path));

@@ -4,6 +4,7 @@ use std::hash::{BuildHasher, Hasher, RandomState};
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::Reserve;
 use crate::file::{FileSystem, RealFs};
 use crate::{Limits, Seq, SyncPolicy};
 
@@ -12,10 +13,13 @@ use crate::{Limits, Seq, SyncPolicy};
 pub struct Options {
     /// When writes are forced to the disk.
     pub sync: SyncPolicy,
-    /// Size at which a segment is sealed, in bytes; 1 GiB at most.
+    /// Size at which a segment is sealed, in bytes; at most 1 GiB, and less on a small disk.
     pub segment_bytes: u64,
-    /// Space reserved so that deletes and compaction work on a full disk, in bytes; 0 for none.
+    /// Maximum space reserved so that deletes and compaction work on a full disk, in bytes; 0 for none.
     pub reserve_bytes: u64,
+    /// A reserve to use instead of the engine's own. All writes may use it. The caller must resize it, and must stop
+    /// adding values when the disk is full.
+    pub shared_reserve: Option<Arc<Reserve>>,
     /// Compaction starts when this share of all bytes is garbage, in percent.
     pub garbage_percent: u64,
     /// Maximum speed of compaction, in bytes read and written per second. The limit is four times as high while more
@@ -41,7 +45,8 @@ impl Default for Options {
         Self {
             sync: SyncPolicy::Always,
             segment_bytes: 64 << 20,
-            reserve_bytes: 64 << 20,
+            reserve_bytes: u64::MAX,
+            shared_reserve: None,
             garbage_percent: 33,
             compaction_bytes_per_second: 64 << 20,
             cache_bytes: 64 << 20,

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::format::{FrameKind, FrameWriter, HEADER_LEN, Header, Record, SegmentKind};
+use super::format::{FRAME_LEN, FrameKind, FrameWriter, HEADER_LEN, Header, Record, SegmentKind};
 use super::hint::write_hint;
-use super::reserve::Reserve;
+use super::reserve::{Purpose, Reserve};
 use super::segment::{Segment, segment_path, temporary_path};
 use super::shared::record_len;
 use crate::file::{File, FileSystem};
@@ -25,6 +25,7 @@ const SYNC_BYTES: u64 = 1 << 20;
 pub(super) struct Output {
     pub(super) header: Header,
     files: Arc<dyn FileSystem>,
+    reserve: Arc<Reserve>,
     dir: PathBuf,
     path: PathBuf,
     file: Arc<dyn File>,
@@ -43,6 +44,7 @@ impl Output {
     /// Creates segment `id` with `capacity` bytes reserved.
     pub(super) fn create(
         files: &Arc<dyn FileSystem>,
+        reserve: &Arc<Reserve>,
         dir: &Path,
         id: u32,
         entropy: u64,
@@ -66,6 +68,7 @@ impl Output {
         Ok(Self {
             header,
             files: Arc::clone(files),
+            reserve: Arc::clone(reserve),
             dir: dir.to_owned(),
             path,
             file,
@@ -96,6 +99,12 @@ impl Output {
         );
         if frame.count() > 0 {
             let bytes = frame.finish(self.header.salt, self.start, self.seq, HEADER_LEN as u64);
+            // Frame headers, batch numbers and the footer need more space than was allocated for the records.
+            let end = self.start + (bytes.len() + FRAME_LEN) as u64;
+            if end > self.capacity {
+                self.reserve
+                    .retry(Purpose::Essential, || self.file.allocate(end))?;
+            }
             self.file.write_all_at(&bytes, self.start)?;
             self.start += bytes.len() as u64;
             if self.start - self.synced >= SYNC_BYTES {
@@ -107,15 +116,15 @@ impl Output {
         Ok(())
     }
 
-    /// Completes the segment and makes it durable, with a hint file if the disk-space `reserve` is still allocated. The
+    /// Completes the segment and makes it durable, with a hint file if the disk-space reserve is still allocated. The
     /// caller must then call [`Output::give_name`].
-    pub(super) fn finish(&mut self, reserve: &Reserve) -> Result<Segment> {
-        self.try_finish(reserve).inspect_err(|_| {
+    pub(super) fn finish(&mut self) -> Result<Segment> {
+        self.try_finish().inspect_err(|_| {
             let _ = self.files.remove(&temporary_path(&self.path));
         })
     }
 
-    fn try_finish(&mut self, reserve: &Reserve) -> Result<Segment> {
+    fn try_finish(&mut self) -> Result<Segment> {
         self.end_frame()?;
         let file = Arc::clone(&self.file);
         let segment = Segment::new(
@@ -128,7 +137,7 @@ impl Output {
         segment.seal(self.seq)?;
         // This also checks that the whole segment can be read, before compaction removes the segments from which its
         // records were copied.
-        let hinted = write_hint(&*self.files, &segment, reserve)?;
+        let hinted = write_hint(&*self.files, &segment, &self.reserve)?;
         segment.set_record_bytes(self.record_bytes);
         segment.hinted.store(hinted, Ordering::Relaxed);
         Ok(segment)

@@ -19,6 +19,7 @@ use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
 use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
+use super::segment_list;
 use super::shared::{Columns, RangeDeletion, put_len, tombstone_len};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
@@ -31,6 +32,8 @@ pub(super) struct Recovered {
     pub(super) segments: Vec<Arc<Segment>>,
     /// The last segment of the log, if more frames can be appended to it.
     pub(super) tail: Option<Arc<Segment>>,
+    /// The ids in the list of segments.
+    pub(super) listed: Vec<u32>,
     pub(super) index: Index,
     pub(super) keys: u64,
     pub(super) columns: Columns,
@@ -85,6 +88,7 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
         next_segment: paths.last().map_or(1, |(id, _)| id + 1),
         segments,
         tail,
+        listed: segment_list::read(files, dir)?.unwrap_or_default(),
         index: merged.index,
         keys: merged.keys,
         columns: merged.columns,
@@ -94,17 +98,23 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
     })
 }
 
-/// Removes the files that an interrupted compaction or rotation left, and lists the segments by id.
+/// Removes the files that an interrupted compaction or rotation left, and lists the segments by id. Fails if a
+/// segment is missing.
 fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
+    if let Some(path) = segment_list::missing(files, dir)?.first() {
+        return Err(Error::corrupt(path, 0, segment_list::MISSING));
+    }
     let mut segments = Vec::new();
     let mut hints = Vec::new();
     for path in files.list(dir)? {
         let extension = path.extension().and_then(|extension| extension.to_str());
         match extension {
-            Some("segment-new" | "tmp") => {
+            _ if log::is_temporary(&path) => {
                 files.remove(&path)?;
             }
-            Some("hint") => hints.push(path),
+            Some("hint") if segment_id(&path.with_extension("segment")).is_some() => {
+                hints.push(path)
+            }
             _ => segments.extend(segment_id(&path).map(|id| (id, path))),
         }
     }

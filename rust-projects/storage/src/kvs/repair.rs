@@ -35,6 +35,7 @@ use super::inspect::{Fate, Inspection, inspect, read_readable};
 use super::output::Output;
 use super::reserve::Reserve;
 use super::segment::{self, Segment};
+use super::segment_list;
 use super::verify::{Finding, FindingKind, Progress, Report};
 use super::walk::value_is_sound;
 use super::{IDENTITY, Options};
@@ -53,12 +54,12 @@ pub struct RepairReport {
 impl RepairReport {
     /// Returns the findings that caused bytes of the log to be dropped.
     pub fn dropped(&self) -> impl Iterator<Item = &Finding> {
-        use FindingKind::{FooterMissing, Frames, HeaderLost, TornTail, Value};
+        use FindingKind::{FooterMissing, Frames, HeaderLost, SegmentMissing, TornTail, Value};
         let findings = self.before.findings.iter();
         findings.filter(|finding| {
             matches!(
                 finding.kind,
-                HeaderLost | Frames | Value | FooterMissing | TornTail
+                SegmentMissing | HeaderLost | Frames | Value | FooterMissing | TornTail
             )
         })
     }
@@ -156,6 +157,10 @@ fn run(
     if let Some(id) = next_log_segment(&report, &fates) {
         repairer.add_segment(id)?;
     }
+    let is_list_damaged = segment_list::read(&**files, dir)?.is_none();
+    if is_list_damaged || lacks_segments(&report) || fates.contains(&Fate::SetAside) {
+        repairer.remove_hint(&segment_list::path(dir))?;
+    }
     for (segment, fate) in report.segments.iter().zip(&fates) {
         let path = &segment.path;
         match *fate {
@@ -173,12 +178,19 @@ fn run(
     })
 }
 
+fn lacks_segments(report: &Report) -> bool {
+    report
+        .findings
+        .iter()
+        .any(|finding| finding.kind == FindingKind::SegmentMissing)
+}
+
 /// Returns the id of an empty segment that must be added because the log's last segment is about to be removed. Without
 /// it the next open would append to an older segment, whose file a checkpoint may share by hard link.
 fn next_log_segment(report: &Report, fates: &[Fate]) -> Option<u32> {
     let mut segments = report.segments.iter().zip(fates).rev();
     let (_, fate) = segments.find(|(segment, _)| segment.kind != Some(SegmentKind::Compacted))?;
-    let goes = matches!(fate, Fate::Rebuild { .. } | Fate::SetAside);
+    let goes = lacks_segments(report) || matches!(fate, Fate::Rebuild { .. } | Fate::SetAside);
     let last = report.segments.last()?.id;
     goes.then_some(last.saturating_add(1))
 }
@@ -204,7 +216,7 @@ impl Repairer<'_> {
         let path = segment::segment_path(self.dir, id);
         if let Some(entropy) = self.entropy {
             let len = super::format::HEADER_LEN as u64;
-            Segment::create_log(&**self.files, self.dir, id, entropy, len)?;
+            Segment::create_log(&**self.files, self.dir, id, entropy, len, len)?;
         }
         self.actions.push(Action::NewSegment { path });
         Ok(())
@@ -241,14 +253,16 @@ impl Repairer<'_> {
         let records = match self.entropy {
             Some(entropy) => {
                 let (files, id) = (self.files, header.id);
-                let mut output = Output::create(files, self.dir, id, entropy, bytes.len() as u64)?;
+                // A repair reserves no disk space.
+                let reserve = Reserve::open(files, self.dir, 0);
+                let mut output =
+                    Output::create(files, &reserve, self.dir, id, entropy, bytes.len() as u64)?;
                 let push = |record: &Record<'_>| output.push(record).map(|_| ());
                 let salvaged = salvage(&bytes, &header, until, push)
                     .and_then(|records| self.keep(path, &kept).map(|()| records));
                 match salvaged {
                     Ok(records) => {
-                        // A repair reserves no disk space.
-                        output.finish(&Reserve::new(files, self.dir, 0))?;
+                        output.finish()?;
                         output.give_name()?;
                         records
                     }

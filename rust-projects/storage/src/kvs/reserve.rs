@@ -1,11 +1,7 @@
-//! Disk space reserved for deletes and compaction on a full disk.
+//! Disk space reserved for deletions and compaction on a full disk.
 //!
-//! The reserve is a file of allocated blocks in the data directory. When a new segment cannot be created for
-//! compaction, or for a batch that only deletes, the file is removed and its space is used. Batches that put values are
-//! refused until compaction has freed enough space to allocate the reserve again.
-//!
-//! The freed space must go to the operation that needs it. So the reserve is not allocated again before that operation
-//! is done, and hint files, which are optional, are written only while the reserve is allocated.
+//! The reserve is a file of allocated blocks. If an operation that frees space meets a full disk, the file shrinks step
+//! by step until the operation succeeds. New values are refused until the file has its full size again.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,188 +9,206 @@ use std::sync::{Arc, Mutex};
 
 use super::shared::lock;
 use crate::file::FileSystem;
-use crate::{Error, Result};
+use crate::{Batch, Error, Op, Result};
 
+/// Name of the file in the data directory.
+pub(super) const FILE_NAME: &str = "RESERVE";
+/// Size of the reserve of an empty store, in bytes.
+const MIN_BYTES: u64 = 4 << 20;
+/// Number of steps in which the reserve shrinks and grows on a full disk.
+const STEPS: u64 = 32;
+
+/// The reason why a write needs disk space. A later variant may use more of the [`Reserve`] than an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Purpose {
+    /// The write stores values. It cannot use the reserve.
+    Growth,
+    /// The write deletes single keys. It can use half of the reserve; compaction needs the other half.
+    Deletion,
+    /// The write must not fail, or frees much space, like compaction and FLUSHALL. It can use the whole reserve.
+    Essential,
+}
+
+impl Purpose {
+    /// Returns the purpose of writing `batch`.
+    pub fn of(batch: &Batch) -> Self {
+        let purposes = batch.ops().iter().map(|op| match op {
+            Op::Put { .. } => Self::Growth,
+            Op::Delete { .. } => Self::Deletion,
+            Op::DeleteRange { .. } => Self::Essential,
+        });
+        purposes.min().unwrap_or(Self::Essential)
+    }
+}
+
+/// A file that reserves disk space.
 #[derive(Debug)]
-pub(super) struct Reserve {
+pub struct Reserve {
     files: Arc<dyn FileSystem>,
-    dir: PathBuf,
+    path: PathBuf,
+    max_bytes: u64,
+    is_complete: AtomicBool,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
     bytes: u64,
-    held: AtomicBool,
-    /// Locked by a thread that allocates or frees the reserved space, or that needs the space to stay reserved.
-    space: Mutex<()>,
+    wanted_bytes: u64,
+    /// Number of operations that are about to use freed space. The file does not grow while there are any.
+    users: usize,
 }
 
 impl Reserve {
-    pub(super) fn new(files: &Arc<dyn FileSystem>, dir: &Path, bytes: u64) -> Self {
-        Self {
+    /// Opens the reserve in `dir`, which never exceeds `max_bytes`. Keeps the space that an earlier process reserved.
+    pub fn open(files: &Arc<dyn FileSystem>, dir: &Path, max_bytes: u64) -> Arc<Self> {
+        let path = dir.join(FILE_NAME);
+        let existing = || {
+            let file = files.open(&path).ok()?;
+            let len = file.len().ok()?;
+            // A copy of the file may have the same length, but no blocks.
+            file.allocate(len).ok().map(|()| len)
+        };
+        let bytes = (max_bytes > 0).then(existing).flatten().unwrap_or(0);
+        Arc::new(Self {
             files: Arc::clone(files),
-            dir: dir.to_owned(),
-            bytes,
-            held: AtomicBool::new(false),
-            space: Mutex::new(()),
-        }
+            path,
+            max_bytes,
+            is_complete: AtomicBool::new(max_bytes == 0),
+            state: Mutex::new(State {
+                bytes,
+                wanted_bytes: bytes,
+                users: 0,
+            }),
+        })
     }
 
-    fn path(&self) -> PathBuf {
-        self.dir.join("RESERVE")
+    /// Returns true if the reserve has its full size.
+    pub fn is_held(&self) -> bool {
+        self.is_complete.load(Ordering::Acquire)
     }
 
-    /// Returns true if the space is reserved, or if no reserve is configured.
-    pub(super) fn is_held(&self) -> bool {
-        self.bytes == 0 || self.held.load(Ordering::Acquire)
+    /// Returns the number of reserved bytes that a write with this purpose may use.
+    pub fn usable_bytes(&self, purpose: Purpose) -> u64 {
+        lock(&self.state).usable_bytes(purpose)
     }
 
-    /// Reserves the disk space if it is not reserved yet.
-    pub(super) fn take(&self) -> Result<()> {
-        if self.is_held() {
-            return Ok(());
-        }
-        let _space = lock(&self.space);
-        if self.is_held() {
-            return Ok(());
-        }
-        let taken = self
-            .files
-            .create(&self.path())
-            .and_then(|file| file.allocate(self.bytes));
-        if taken.is_err() {
-            // Remove the incomplete file: other files need the space more.
-            let _ = self.files.remove(&self.path());
-        }
-        taken?;
-        self.held.store(true, Ordering::Release);
-        Ok(())
+    /// Gives the reserve the size that a store with `live_bytes` of data in segments of `segment_bytes` needs: half of
+    /// it is enough to compact one segment.
+    ///
+    /// # Errors
+    /// I/O errors; [`Error::DiskFull`], after which the reserve is as large as the disk allows.
+    pub fn resize(&self, live_bytes: u64, segment_bytes: u64) -> Result<()> {
+        // Round down to whole MiB, so that the size does not change with each write.
+        let copied = live_bytes.min(segment_bytes) >> 20 << 20;
+        let mut state = lock(&self.state);
+        state.wanted_bytes = (MIN_BYTES + 2 * copied).min(self.max_bytes);
+        let resized = if state.bytes == state.wanted_bytes {
+            Ok(())
+        } else if state.users > 0 {
+            Err(Error::DiskFull {
+                path: self.path.clone(),
+            })
+        } else {
+            self.allocate(&mut state)
+        };
+        self.is_complete.store(resized.is_ok(), Ordering::Release);
+        resized
     }
 
-    /// Frees the reserved disk space for compaction. Returns `false` if no space was reserved.
-    pub(super) fn give_up(&self) -> Result<bool> {
-        let _space = lock(&self.space);
-        self.free()
+    fn allocate(&self, state: &mut State) -> Result<()> {
+        if state.bytes == 0 || !self.files.exists(&self.path)? {
+            state.bytes = 0;
+            self.files.create(&self.path)?;
+        }
+        let file = self.files.open(&self.path)?;
+        let wanted = state.wanted_bytes;
+        let allocated = file.allocate(wanted);
+        let mut bytes = if allocated.is_ok() {
+            wanted
+        } else {
+            state.bytes
+        };
+        while bytes + state.step() < wanted && file.allocate(bytes + state.step()).is_ok() {
+            bytes += state.step();
+        }
+        // This also frees the blocks that a failed allocation has left.
+        file.set_len(bytes)?;
+        state.bytes = bytes;
+        allocated
     }
 
-    fn free(&self) -> Result<bool> {
-        if !self.held.swap(false, Ordering::AcqRel) {
-            return Ok(false);
-        }
-        self.files.remove(&self.path())?;
-        Ok(true)
-    }
-
-    /// Runs `create`, which needs disk space. On a full disk, frees the reserve and tries again, unless `grows` is
-    /// true, which means that the space is for new values.
-    pub(super) fn create_with<T>(&self, grows: bool, create: impl Fn() -> Result<T>) -> Result<T> {
-        if grows {
-            self.take()?;
-        }
-        match create() {
-            Err(Error::DiskFull { .. }) if !grows => {
-                let _space = lock(&self.space);
-                // Try again even if another thread has already freed the reserved space: that thread may not have
-                // needed all of it.
-                self.free()?;
-                create()
+    /// Runs `write`. While it fails with [`Error::DiskFull`], frees a part of the reserve and runs it again.
+    ///
+    /// # Errors
+    /// The last error of `write`.
+    pub fn retry<T>(&self, purpose: Purpose, mut write: impl FnMut() -> Result<T>) -> Result<T> {
+        let is_full = |result: &Result<T>| matches!(result, Err(Error::DiskFull { .. }));
+        let mut result = write();
+        if is_full(&result) {
+            lock(&self.state).users += 1;
+            while is_full(&result) && self.release(purpose) {
+                result = write();
             }
-            result => result,
+            lock(&self.state).users -= 1;
         }
+        result
     }
 
-    /// Runs `write`, which writes an optional file, if the disk space is still reserved. Returns whether `write` ran. A
-    /// full disk is not an error.
-    pub(super) fn while_held(&self, write: impl FnOnce() -> Result<()>) -> Result<bool> {
-        let _space = lock(&self.space);
-        if !self.is_held() {
-            return Ok(false);
+    /// Frees a small part of the reserve. Returns false if nothing can be freed for this purpose.
+    pub fn release(&self, purpose: Purpose) -> bool {
+        let mut state = lock(&self.state);
+        let rest = state.bytes - state.usable_bytes(purpose).min(state.step());
+        let shrink = || self.files.open(&self.path)?.set_len(rest);
+        if rest == state.bytes || shrink().is_err() {
+            return false;
         }
-        match write() {
-            Ok(()) | Err(Error::DiskFull { .. }) => Ok(true),
-            Err(error) => Err(error),
+        state.bytes = rest;
+        self.is_complete.store(false, Ordering::Release);
+        true
+    }
+}
+
+impl State {
+    fn step(&self) -> u64 {
+        (self.wanted_bytes / STEPS).max(1)
+    }
+
+    fn usable_bytes(&self, purpose: Purpose) -> u64 {
+        match purpose {
+            Purpose::Growth => 0,
+            Purpose::Deletion => self.bytes.saturating_sub(self.wanted_bytes / 2),
+            Purpose::Essential => self.bytes,
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
-
     use super::*;
-    use crate::file::fault::{FaultFs, Operation};
+    use crate::file::fault::FaultFs;
 
-    const RESERVE: u64 = 1000;
-
-    /// Returns a full disk, and the allocated [`Reserve`] on it.
-    fn full() -> (FaultFs, Reserve) {
+    #[test]
+    fn each_purpose_gets_its_share_of_the_reserve() {
         let disk = FaultFs::new();
-        let dir = Path::new("/");
-        let files: Arc<dyn FileSystem> = Arc::new(disk.clone());
-        let reserve = Reserve::new(&files, dir, RESERVE);
-        reserve.take().unwrap();
-        disk.set_capacity(Some(disk.used_bytes()));
-        (disk, reserve)
-    }
-
-    fn allocate(disk: &FaultFs, name: &str, bytes: u64) -> Result<()> {
-        let path = Path::new("/").join(name);
-        let allocated = disk.create(&path)?.allocate(bytes);
-        allocated.inspect_err(|_| disk.remove(&path).unwrap())
-    }
-
-    /// Gives other threads time to run until they block.
-    fn yield_often() {
-        (0..1000).for_each(|_| std::thread::yield_now());
-    }
-
-    #[test]
-    fn released_reserve_space_is_kept_for_the_new_segment() {
-        let (disk, reserve) = full();
-        std::thread::scope(|scope| {
-            let created = reserve.create_with(false, || {
-                if disk.exists(&reserve.path())? {
-                    return allocate(&disk, "segment", RESERVE);
-                }
-                scope.spawn(|| reserve.take());
-                yield_often();
-                allocate(&disk, "segment", RESERVE)
-            });
-            created.unwrap();
-        });
-        assert!(!reserve.is_held());
-    }
-
-    #[test]
-    fn hint_files_are_written_only_while_disk_space_is_reserved() {
-        let (disk, reserve) = full();
-        let (failed, on_failure) = mpsc::channel();
-        std::thread::scope(|scope| {
-            let ran = reserve.while_held(|| {
-                let (disk, reserve) = (&disk, &reserve);
-                scope.spawn(move || {
-                    let create = || {
-                        let created = allocate(disk, "segment", RESERVE);
-                        failed.send(()).unwrap();
-                        created
-                    };
-                    reserve.create_with(false, create).unwrap();
-                });
-                // Wait until the other thread has met the full disk and is about to free the reserved space.
-                on_failure.recv().unwrap();
-                yield_often();
-                assert!(
-                    disk.exists(&reserve.path())?,
-                    "the reserve must not be freed during a hint"
-                );
-                allocate(disk, "hint", 100)
-            });
-            assert!(ran.unwrap());
-        });
-        assert!(disk.exists(Path::new("/segment")).unwrap());
-        assert!(
-            !disk.exists(Path::new("/hint")).unwrap(),
-            "the hint must not take the space"
-        );
-        let ran = reserve.while_held(|| panic!("the reserve is not held"));
-        assert!(!ran.unwrap());
-        let removed = |operation: &Operation| matches!(operation, Operation::Remove { path } if *path == reserve.path());
-        assert_eq!(disk.count(removed), 1);
+        disk.set_capacity(Some(1000));
+        let files: Arc<dyn FileSystem> = Arc::new(disk);
+        let reserve = Reserve::open(&files, Path::new("/"), 1000);
+        reserve.resize(0, 0).unwrap();
+        let file = files.create(Path::new("/segment")).unwrap();
+        for (purpose, share) in [
+            (Purpose::Growth, 0),
+            (Purpose::Deletion, 500),
+            (Purpose::Essential, 1000),
+        ] {
+            let allocate = |bytes| {
+                // Another thread may do this at any time. It must not get the freed space.
+                let _ = reserve.resize(0, 0);
+                file.allocate(bytes)
+            };
+            reserve.retry(purpose, || allocate(share)).unwrap();
+            reserve.retry(purpose, || allocate(share + 1)).unwrap_err();
+            assert_eq!(reserve.is_held(), share == 0);
+        }
     }
 }

@@ -37,8 +37,10 @@ pub(super) struct Segment {
     pub(super) header: Header,
     pub(super) path: PathBuf,
     handle: ArcSwap<Handle>,
-    /// Bytes reserved on disk.
+    /// Size in bytes at which the segment is full.
     pub(super) capacity: u64,
+    /// Number of bytes for which disk space is allocated.
+    pub(super) allocated: AtomicU64,
     /// Offset at which the last written frame ends.
     pub(super) len: AtomicU64,
     /// Offset up to which the file is known to be durable.
@@ -59,13 +61,14 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Creates segment `id` of the log under its final name. Header and reserved space are durable before the name
-    /// exists.
+    /// Creates segment `id` of the log under its final name. The header and space for `needed` bytes are durable before
+    /// the name exists.
     pub(super) fn create_log(
         files: &dyn FileSystem,
         dir: &Path,
         id: u32,
         entropy: u64,
+        needed: u64,
         capacity: u64,
     ) -> Result<Self> {
         let header = Header {
@@ -73,9 +76,11 @@ impl Segment {
             id,
             salt: salt(entropy, id),
         };
-        let file = log::create_segment(files, dir, &LAYOUT, header.plain(), capacity)?;
+        let file = log::create_segment(files, dir, &LAYOUT, header.plain(), needed)?;
         let path = segment_path(dir, id);
-        Ok(Self::new(header, path, file, capacity, HEADER_LEN as u64))
+        let segment = Self::new(header, path, file, capacity.max(needed), HEADER_LEN as u64);
+        segment.allocated.store(needed, Ordering::Relaxed);
+        Ok(segment)
     }
 
     pub(super) fn new(
@@ -90,6 +95,7 @@ impl Segment {
             path,
             handle: ArcSwap::from_pointee(Handle::Open(file)),
             capacity,
+            allocated: AtomicU64::new(len),
             len: AtomicU64::new(len),
             synced: AtomicU64::new(len),
             // The segment's header, one frame header and the footer.
@@ -113,10 +119,45 @@ impl Segment {
         }
     }
 
+    /// Opens the file again after it was renamed, so that error messages contain its final name.
+    pub(super) fn reopen_file(&self, files: &dyn FileSystem) {
+        if let Ok(file) = files.open(&self.path) {
+            self.handle.store(Arc::new(Handle::Open(file)));
+        }
+    }
+
     /// Closes the file of a segment that gets no more frames. Reads still work until the file is removed.
     pub(super) fn close_file(&self, files: &Arc<dyn FileSystem>) {
         self.handle
             .store(Arc::new(Handle::Closed(Arc::clone(files))));
+    }
+
+    /// Ensures that disk space is allocated for the first `needed` bytes.
+    pub(super) fn allocate(&self, needed: u64) -> Result<()> {
+        if needed > self.allocated.load(Ordering::Relaxed) {
+            let bytes = self.with_file(|file| log::allocate_ahead(file, needed, self.capacity))?;
+            self.allocated.store(bytes, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    /// Frees the disk space that is allocated after the end of a complete segment.
+    pub(super) fn free_unused_space(&self) {
+        const BLOCK_BYTES: u64 = 4096;
+        if self.allocated.load(Ordering::Relaxed) > self.size() + BLOCK_BYTES {
+            // After an error, the space stays allocated until compaction removes the segment.
+            let _ = self.with_file(|file| file.set_len(self.size()));
+        }
+    }
+
+    /// Returns the total length of the records that are not superseded, in bytes.
+    pub(super) fn live_bytes(&self) -> u64 {
+        self.live.load(Ordering::Relaxed).max(0) as u64
+    }
+
+    /// Returns the share of the segment that compaction would free, in percent.
+    pub(super) fn garbage_percent(&self) -> u64 {
+        self.garbage() * 100 / self.size().max(1)
     }
 
     /// Returns the cached blocks of this file.
@@ -138,7 +179,7 @@ impl Segment {
 
     /// Returns the number of bytes that compaction would free.
     pub(super) fn garbage(&self) -> u64 {
-        let live = self.live.load(Ordering::Relaxed).max(0) as u64;
+        let live = self.live_bytes();
         let overhead = self.overhead.load(Ordering::Relaxed);
         self.size().saturating_sub(live + overhead)
     }
@@ -276,6 +317,11 @@ impl SegmentSet {
 
     pub(super) fn all(&self) -> Arc<Vec<Arc<Segment>>> {
         self.sorted.load_full()
+    }
+
+    /// Returns the sum of `bytes` over all segments.
+    pub(super) fn sum(&self, bytes: fn(&Segment) -> u64) -> u64 {
+        self.all().iter().map(|segment| bytes(segment)).sum()
     }
 
     /// Calls `read` with segment `id` and returns its result; `None` if there is no such segment. Does not change the

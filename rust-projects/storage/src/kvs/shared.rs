@@ -16,7 +16,7 @@ use super::index::{Index, Positions, Version};
 use super::maintenance::Signal;
 use super::options::{Options, Recovery};
 use super::pending::{Pending, PendingFrame, Ring};
-use super::reserve::Reserve;
+use super::reserve::{Purpose, Reserve};
 use super::segment::{Segment, SegmentSet};
 use super::snapshot::Registry;
 use crate::file::DirLock;
@@ -45,7 +45,9 @@ pub(super) struct EngineInner {
     pub(super) ring: Ring,
     pub(super) cache: Cache,
     pub(super) snapshots: Registry,
-    pub(super) reserve: Reserve,
+    pub(super) reserve: Arc<Reserve>,
+    /// The ids that the list of segments on the disk contains; empty if they are unknown.
+    pub(super) listed: Mutex<Vec<u32>>,
     pub(super) writer: Mutex<Writer>,
     pub(super) committer: Mutex<Committer>,
     pub(super) group: Group,
@@ -54,7 +56,7 @@ pub(super) struct EngineInner {
     /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of two concurrent
     /// syncs, the second would succeed and treat lost data as durable (S1 in `docs/security.md`).
     pub(super) syncing: Mutex<()>,
-    /// Held by the thread that creates the next segment.
+    /// Held by the thread that allocates disk space for the log, or creates the next segment.
     pub(super) rotation: Mutex<()>,
     /// Held during compaction, checkpoints and the writing of hint files, so that compaction does not remove a file
     /// while it is read or linked. Contains the segments that compaction replaced but could not remove.
@@ -145,7 +147,7 @@ pub(super) struct Group {
 /// The state of the committer: the thread that writes frames to the log.
 #[derive(Debug, Default)]
 pub(super) struct Committer {
-    /// The segment that contains the last written frame; `None` before the first write.
+    /// The segment that contains the last written frame; `None` if there is none, or if the segment is complete.
     pub(super) last: Option<Arc<Segment>>,
     pub(super) buffer: Vec<u8>,
 }
@@ -212,12 +214,17 @@ impl EngineInner {
     pub(super) fn submit(&self, work: WriteInput<'_>) -> Result<Seq> {
         work.check(&self.options.limits)?;
         let most = work.frame_bound();
+        if !self.reserve.is_held() && work.purpose() == Purpose::Growth {
+            self.resize_reserve()?;
+        }
         loop {
             self.check_poison()?;
             let mut writer = lock(&self.writer);
-            if writer.position + most + FRAME_LEN as u64 > writer.active.capacity {
+            if writer.position + most + FRAME_LEN as u64
+                > writer.active.allocated.load(Ordering::Relaxed)
+            {
                 drop(writer);
-                self.rotate(work, most)?;
+                self.make_room(work, most)?;
                 continue;
             }
             let waiting = self.applied() - self.visible();
@@ -349,6 +356,9 @@ impl EngineInner {
             match first {
                 Pending::Seal(segment) => {
                     self.seal_segment(segment, self.visible())?;
+                    segment.free_unused_space();
+                    // An open file would keep its disk space after compaction has removed it.
+                    committer.last = None;
                     self.segments.limit_open_files(segment, &self.options.files);
                     rest = &rest[1..];
                 }
@@ -428,22 +438,65 @@ impl EngineInner {
         }
     }
 
-    /// Creates a segment with room for `needed` bytes, and makes it the segment to which the next frames are appended.
-    /// If the disk is full and `work` only deletes keys, uses the reserved disk space for the segment.
-    fn rotate(&self, work: WriteInput<'_>, needed: u64) -> Result<()> {
-        let _rotation = lock(&self.rotation);
-        let wanted = needed + (HEADER_LEN + 2 * FRAME_LEN) as u64;
-        {
-            let writer = lock(&self.writer);
-            if writer.position + needed + FRAME_LEN as u64 <= writer.active.capacity {
-                return Ok(());
-            }
+    /// Adapts the engine's own reserve to the amount of data. Fails if the disk has too little space for it.
+    pub(super) fn resize_reserve(&self) -> Result<()> {
+        if self.options.shared_reserve.is_some() {
+            return Ok(());
         }
-        let capacity = wanted.max(self.options.segment_bytes);
+        let live_bytes = self.segments.sum(Segment::live_bytes);
+        self.reserve.resize(live_bytes, self.options.segment_bytes)
+    }
+
+    /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full, in a new one.
+    fn make_room(&self, work: WriteInput<'_>, len: u64) -> Result<()> {
+        let rotation = lock(&self.rotation);
+        let purpose = match self.options.shared_reserve {
+            Some(_) => Purpose::Essential,
+            None => work.purpose(),
+        };
+        // The reserve gets free space first.
+        let resized = self.resize_reserve();
+        if purpose == Purpose::Growth {
+            resized?;
+        }
+        let (active, end) = self.active_end();
+        match end + len <= active.capacity {
+            true => self.reserve.retry(purpose, || active.allocate(end + len)),
+            false => self.rotate(&rotation, purpose, len),
+        }
+    }
+
+    /// Returns the active segment, and the size in bytes that it would have with a footer.
+    pub(super) fn active_end(&self) -> (Arc<Segment>, u64) {
+        let writer = lock(&self.writer);
+        (
+            Arc::clone(&writer.active),
+            writer.position + FRAME_LEN as u64,
+        )
+    }
+
+    /// Creates a segment with room for a frame of `len` bytes, and makes it the active segment.
+    pub(super) fn rotate(
+        &self,
+        _rotation: &MutexGuard<'_, ()>,
+        purpose: Purpose,
+        len: u64,
+    ) -> Result<()> {
+        let needed = len + (HEADER_LEN + 2 * FRAME_LEN) as u64;
         let (files, entropy) = (&*self.options.files, self.options.entropy);
-        let segment = self.reserve.create_with(work.grows(), || {
+        let (active, end) = self.active_end();
+        let segment = self.reserve.retry(purpose, || {
+            // After a restart, the old segment may have no space for its footer yet.
+            active.allocate(end)?;
             let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
-            Segment::create_log(files, &self.dir, id, entropy, capacity)
+            Segment::create_log(
+                files,
+                &self.dir,
+                id,
+                entropy,
+                needed,
+                self.options.segment_bytes,
+            )
         })?;
         let segment = Arc::new(segment);
         self.segments.insert(&segment);

@@ -13,8 +13,8 @@
 //!
 //! # Limits
 //!
-//! There is no list of segments, so a missing segment is not detected. Neither are missing frames at the end of the
-//! log, if it was cut exactly between two frames.
+//! A missing segment is detected only if the list of segments is intact. Missing frames at the end of the log are not
+//! detected if the log was cut exactly between two frames.
 //!
 //! # How it works
 //!
@@ -122,6 +122,8 @@ impl Finding {
 pub enum FindingKind {
     /// The identity file is damaged or missing.
     Identity,
+    /// The list of segments contains a segment that does not exist.
+    SegmentMissing,
     /// A segment's header is damaged, but its content can be reconstructed.
     HeaderRestored,
     /// A segment's header is damaged; its frames cannot be checked without the salt from the header.
@@ -154,6 +156,7 @@ impl FindingKind {
     pub fn name(self) -> &'static str {
         match self {
             Self::Identity => "identity",
+            Self::SegmentMissing => "segment-missing",
             Self::HeaderRestored => "header-restored",
             Self::HeaderLost => "header-lost",
             Self::Unreadable => "unreadable",

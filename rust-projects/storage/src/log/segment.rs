@@ -90,7 +90,8 @@ pub fn create_segment(
         file.sync_data()?;
         files.rename(&temporary, &path)?;
         files.sync_dir(dir)?;
-        Ok(file)
+        // Open the file again, so that error messages contain its final name.
+        files.open(&path)
     };
     attempt().inspect_err(|_| {
         // Free the space immediately. If this fails, the next open removes the temporary file.
@@ -98,6 +99,27 @@ pub fn create_segment(
         // Remove the segment too: without a footer it would be reported as damaged once later segments have frames.
         let _ = files.remove(&path);
     })
+}
+
+/// Returns the size of segments in `dir`, in bytes: `wanted`, or less on a small disk. Space is freed in whole
+/// segments, so a segment takes at most 1/64 of the disk, unless that is less than 2 MiB.
+pub fn fit_segment_bytes(files: &dyn FileSystem, dir: &Path, wanted: u64) -> u64 {
+    wanted.min((files.space(dir).total / 64).max(2 << 20))
+}
+
+/// Allocates the first `needed` bytes of a segment and, if the disk has the space, some more for the next writes, up to
+/// `segment_bytes`. Returns the number of allocated bytes. A write to these bytes cannot meet a full disk.
+///
+/// # Errors
+/// I/O errors; [`Error::DiskFull`].
+pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Result<u64> {
+    let ahead = (needed + (needed / 2).max(1 << 20))
+        .min(segment_bytes)
+        .max(needed);
+    match file.allocate(ahead) {
+        Err(Error::DiskFull { .. }) if needed < ahead => file.allocate(needed).map(|()| needed),
+        allocated => allocated.map(|()| ahead),
+    }
 }
 
 /// Replaces the file of a segment by a durable copy, and returns the copy. Recovery calls this for a segment that was
@@ -114,19 +136,18 @@ pub fn create_segment(
 pub fn save_segment(files: &dyn FileSystem, path: &Path) -> Result<Arc<dyn File>> {
     let file = files.open(path)?;
     let temporary = temporary_path(path);
-    let copy = || -> Result<Arc<dyn File>> {
+    let copy = || -> Result<()> {
         let len = file.len()?;
         let target = files.create(&temporary)?;
         target.allocate(len)?;
         file::copy(&*file, &*target, len)?;
-        target.sync_data()?;
-        Ok(target)
+        target.sync_data()
     };
     match copy() {
-        Ok(target) => {
+        Ok(()) => {
             files.rename(&temporary, path)?;
             files.sync_dir(path.parent().unwrap_or(Path::new(".")))?;
-            Ok(target)
+            files.open(path)
         }
         Err(Error::DiskFull { .. }) => {
             let _ = files.remove(&temporary);
@@ -153,7 +174,17 @@ pub fn segment_id(path: &Path) -> Option<u32> {
     if path.extension()? != "segment" {
         return None;
     }
-    path.file_stem()?.to_str()?.parse().ok()
+    let stem = path.file_stem()?.to_str()?;
+    stem.parse().ok().filter(|id| format!("{id:010}") == stem)
+}
+
+/// Returns whether `path` has the name of an unfinished segment or hint file.
+pub fn is_temporary(path: &Path) -> bool {
+    let is_numbered = segment_id(&path.with_extension("segment")).is_some();
+    is_numbered
+        && path
+            .extension()
+            .is_some_and(|found| found == "segment-new" || found == "tmp")
 }
 
 /// Computes the salt of segment `id`: the finaliser of splitmix64 (Steele, Lea, Flood, OOPSLA 2014) over `entropy` and

@@ -80,6 +80,7 @@ pub(crate) fn directory_with_a_newer_format_is_refused<S: Subject>() {
     put(&engine, b"a", b"1");
     drop(engine);
     let files = storage::file::RealFs;
+    Identity::upgrade(&files, dir.path()).unwrap();
     let identity = Identity::read(&files, dir.path()).unwrap().unwrap();
     assert_eq!(identity.owner, Owner::Engine(S::KIND));
     let path = dir.path().join("KEYPROOF");

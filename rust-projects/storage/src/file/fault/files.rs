@@ -7,7 +7,7 @@ use std::sync::{Arc, MutexGuard, PoisonError};
 use super::disk::InodeId;
 use super::state::{Refusal, State};
 use super::{FaultFs, Operation, Record};
-use crate::file::{DirLock, File, FileSystem};
+use crate::file::{DirLock, DiskSpace, File, FileSystem};
 use crate::{Error, Result};
 
 /// Runs an operation that can change the disk, counts it and logs it. If the operation must fail, `run` receives a
@@ -155,6 +155,14 @@ impl FileSystem for FaultFs {
             state.disk.sync_dir(dir);
             Ok(())
         })
+    }
+
+    fn space(&self, _: &Path) -> DiskSpace {
+        let state = self.state();
+        DiskSpace {
+            total: state.capacity.unwrap_or(u64::MAX),
+            available: state.free_bytes(),
+        }
     }
 
     fn lock_dir(&self, dir: &Path) -> Result<Box<dyn DirLock>> {

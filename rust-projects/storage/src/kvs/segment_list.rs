@@ -1,0 +1,87 @@
+//! The list of segments, which shows whether a segment is missing.
+//!
+//! A segment is added to the list after its file was created, and taken off the list before its file is removed. So
+//! each listed segment exists, also after a crash.
+
+use std::path::{Path, PathBuf};
+
+use super::reserve::Purpose;
+use super::segment::segment_path;
+use super::shared::{EngineInner, lock};
+use crate::file::FileSystem;
+use crate::{Error, Result};
+
+/// The description of a missing segment, for error messages and reports.
+pub(super) const MISSING: &str = "the file is missing, although the list of segments contains it";
+
+/// Returns the path of the list. Version 0.1 does not update the list, but removes a file with this extension. So the
+/// list cannot become outdated if that version opens the directory.
+pub(super) fn path(dir: &Path) -> PathBuf {
+    dir.join("segments.hint")
+}
+
+/// Returns the listed ids; `None` if the list is damaged. An absent list counts as empty.
+pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>>> {
+    if !files.exists(&path(dir))? {
+        return Ok(Some(Vec::new()));
+    }
+    let (bytes, _) = super::inspect::read_readable(files, &path(dir))?;
+    let intact = bytes
+        .split_last_chunk()
+        .filter(|(ids, check)| crc32fast::hash(ids).to_le_bytes() == **check);
+    let ids = intact.map(|(ids, _)| ids.as_chunks().0.iter().copied());
+    Ok(ids.map(|ids| ids.map(u32::from_le_bytes).collect()))
+}
+
+/// Replaces the list, durably.
+pub(super) fn write(files: &dyn FileSystem, dir: &Path, ids: &[u32]) -> Result<()> {
+    let mut bytes: Vec<_> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
+    bytes.extend(crc32fast::hash(&bytes).to_le_bytes());
+    files.write_durably(&path(dir), &bytes)
+}
+
+/// Removes the list, durably.
+fn remove(files: &dyn FileSystem, dir: &Path) -> Result<()> {
+    if files.exists(&path(dir))? {
+        files.remove(&path(dir))?;
+    }
+    files.sync_dir(dir)
+}
+
+/// Returns the paths of the listed segments that do not exist.
+pub(super) fn missing(files: &dyn FileSystem, dir: &Path) -> Result<Vec<PathBuf>> {
+    let existing = files.list(dir)?;
+    let listed = read(files, dir)?
+        .into_iter()
+        .flatten()
+        .map(|id| segment_path(dir, id));
+    Ok(listed
+        .filter(|path| existing.binary_search(path).is_err())
+        .collect())
+}
+
+impl EngineInner {
+    /// Writes the list of segments if it has changed. If the disk has no space for it, removes the old list.
+    pub(super) fn list_segments(&self) -> Result<()> {
+        let mut listed = lock(&self.listed);
+        let ids: Vec<_> = self
+            .segments
+            .all()
+            .iter()
+            .map(|segment| segment.id())
+            .collect();
+        if *listed == ids {
+            return Ok(());
+        }
+        self.check_poison()?;
+        listed.clear();
+        let (files, dir) = (&*self.options.files, &self.dir);
+        match self
+            .reserve
+            .retry(Purpose::Essential, || write(files, dir, &ids))
+        {
+            Err(Error::DiskFull { .. }) => remove(files, dir),
+            written => written.map(|()| *listed = ids),
+        }
+    }
+}
