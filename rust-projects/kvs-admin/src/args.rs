@@ -34,8 +34,8 @@ pub(crate) struct Arguments {
 pub(crate) enum Action {
     /// Check all files for damage; exit code 1 if there is any
     Verify {
-        /// Data directory
-        dir: PathBuf,
+        /// Data directory, its backup, or the backup file of a cluster
+        path: PathBuf,
     },
     /// Recover all intact data of a damaged directory and report what was lost
     ///

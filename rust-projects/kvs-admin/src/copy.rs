@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use storage::file::{FileSystem, RealFs};
@@ -11,7 +12,7 @@ use storage::{EngineKind, Identity};
 use crate::failure::Failure;
 use crate::progress::Line;
 use crate::report::Copied;
-use crate::run::require_data;
+use crate::run::{refuse_node_state, require_data};
 
 const CHUNK: usize = 1 << 20;
 
@@ -31,13 +32,15 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
         Err(error @ storage::Error::NoEngine { .. }) => return Err(Failure::Storage(error)),
         _ => {}
     }
+    refuse_node_state(to)?;
     require_empty(to)?;
     let _lock = RealFs.lock_dir(from)?;
     let partial = partial_path(to);
     if let Some(parent) = partial.parent() {
         RealFs.create_dir_all(parent)?;
     }
-    fs::create_dir(&partial).map_err(|source| match source.kind() {
+    let created = fs::DirBuilder::new().mode(0o700).create(&partial);
+    created.map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => Failure::Interrupted(partial.clone()),
         _ => Failure::io("create", &partial)(source),
     })?;
@@ -57,6 +60,16 @@ pub(crate) fn partial_path(to: &Path) -> PathBuf {
     let mut name = to.file_name().unwrap_or_default().to_owned();
     name.push(".partial");
     to.with_file_name(name)
+}
+
+/// Creates a new file that only its owner can open.
+pub(crate) fn create_private(path: &Path) -> Result<File, Failure> {
+    File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(path)
+        .map_err(Failure::io("create", path))
 }
 
 /// Gives a complete copy its final name, durably.
@@ -115,7 +128,7 @@ fn is_data(path: &Path) -> bool {
 
 fn copy_file(from: &Path, to: &Path, advance: &mut dyn FnMut(u64)) -> Result<(), Failure> {
     let mut source = File::open(from).map_err(Failure::io("open", from))?;
-    let mut target = File::create(to).map_err(Failure::io("create", to))?;
+    let mut target = create_private(to)?;
     let mut buffer = vec![0; CHUNK];
     loop {
         let read = source

@@ -17,6 +17,11 @@ pub(crate) enum Failure {
     #[error("{} exists and is not empty: choose another directory, or move it away", .0.display())]
     NotEmpty(PathBuf),
     #[error(
+        "{} belongs to a node of a cluster, whose data must not differ from that of the other nodes: remove the node with `kvs-admin cluster remove`, and add a new one with an empty directory and another id",
+        .0.display()
+    )]
+    NodeState(PathBuf),
+    #[error(
         "{} is left from an interrupted copy, or belongs to a copy in progress: delete it if no other kvs-admin is running",
         .0.display()
     )]

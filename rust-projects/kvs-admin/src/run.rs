@@ -17,7 +17,10 @@ use crate::{cluster, copy, dump};
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let json = arguments.json;
     match &arguments.action {
-        Action::Verify { dir } => return verify(dir, json),
+        Action::Verify { path } if path.is_file() => {
+            report::print(&cluster::backup::verify(path)?, json)?
+        }
+        Action::Verify { path: dir } => return verify(dir, json),
         Action::Repair { dir, dry_run } => return repair(dir, *dry_run, json),
         Action::Stats { dir } => stats(dir, json)?,
         Action::Dump { dir, raw } => dump::dump(dir, *raw)?,
@@ -38,6 +41,7 @@ fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
 }
 
 fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
+    refuse_node_state(dir)?;
     let files: Arc<dyn FileSystem> = Arc::new(RealFs);
     let mut line = Line::new("repair: checking");
     let mut show = |at: kvs::Progress| line.show(at.done, at.total);
@@ -90,5 +94,17 @@ pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
                 "it has neither a KEYPROOF file nor a segment",
             ),
         }),
+    }
+}
+
+/// Refuses the directory of a node's state machine. After a repair or restore, the node would serve old values.
+pub(crate) fn refuse_node_state(dir: &Path) -> Result<(), Failure> {
+    let is_state = |dir: &Path| {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        name.starts_with("state") && dir.with_file_name("NODE").exists()
+    };
+    match is_state(dir) || dir.canonicalize().is_ok_and(|dir| is_state(&dir)) {
+        true => Err(Failure::NodeState(dir.to_owned())),
+        false => Ok(()),
     }
 }

@@ -345,3 +345,18 @@ fn command_line_completions_are_generated_for_each_shell() {
         assert!(stdout(&output).contains("dry-run"), "{shell}");
     }
 }
+
+#[test]
+fn state_of_a_node_is_neither_repaired_nor_restored() {
+    let data = data();
+    let (state, other) = (data.path("state"), data.path("state-1"));
+    assert_code(&run(&["restore", &data.dir, &state]), 0);
+    fs::write(data.path("NODE"), "").unwrap();
+    for output in [
+        run(&["repair", &state]),
+        run(&["restore", &data.dir, &other]),
+    ] {
+        assert_code(&output, 1);
+        assert!(stderr(&output).contains("cluster remove"), "{output:?}");
+    }
+}

@@ -7,6 +7,7 @@ mod certificates;
 mod support;
 
 use std::net::SocketAddr;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 use std::time::Duration;
@@ -221,6 +222,8 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
     let file = place.path("monday.backup");
     assert_code(&place.cluster(1, &["backup", &file]), 0);
     place.stop(node);
+    assert_code(&support::run(&["verify", &file]), 0);
+    assert_eq!(std::fs::metadata(&file).unwrap().mode() & 0o077, 0);
     let whole = std::fs::read(&file).unwrap();
     let text = whole.iter().position(|&byte| byte == b'\n').unwrap();
     let new = place.path("new");
@@ -235,6 +238,7 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
     });
     for bytes in cut.into_iter().chain(flipped) {
         std::fs::write(&file, bytes).unwrap();
+        assert_code(&support::run(&["verify", &file]), 1);
         let output = run(&restore);
         assert_code(&output, 1);
         assert!(stderr(&output).contains("not a backup"), "{output:?}");

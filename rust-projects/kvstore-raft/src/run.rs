@@ -123,6 +123,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let guard = config.access.guard(config.addr, config.peer_addr)?;
     let authenticator = authenticator(&config, &guard)?;
     let connections = MaxConnections::allowed()?;
+    RealFs.wait_until_unlocked(&config.data_dir);
     let listener = listen(&mut config.addr)?;
     let peer_listener = listen(&mut config.peer_addr)?;
     let metrics_listener = match config.metrics_addr {

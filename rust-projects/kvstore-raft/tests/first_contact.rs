@@ -33,6 +33,23 @@ fn cluster_name_is_read_from_the_data_directory() {
 }
 
 #[test]
+fn node_without_its_log_or_with_damaged_state_does_not_start() {
+    let place = place(1, 1);
+    let mut node = place.found_with(1, &[]);
+    place.ask(1, &["SET", "key", "value"]);
+    node.kill();
+    let assert_refused = |reason| {
+        let (code, said) = place.refusal(&[]);
+        assert_eq!(code, Some(3));
+        assert!(said.contains(reason) && said.contains("replace"), "{said}");
+    };
+    std::fs::remove_dir_all(place.data_dir(1).join("log")).unwrap();
+    assert_refused("log is missing");
+    std::fs::write(place.data_dir(1).join("state/0000000001.segment"), "?").unwrap();
+    assert_refused("segment is damaged");
+}
+
+#[test]
 fn kvs_node_refuses_a_data_directory_of_kvs_server() {
     let place = place(1, 1);
     std::fs::create_dir(place.data_dir(1)).unwrap();

@@ -106,7 +106,8 @@ struct Server {
     drained: Notify,
 }
 
-/// Binds `addr` without accepting connections yet. A restarted server can bind the same address at once.
+/// Binds `addr` without accepting connections yet. A restarted server can bind the same address at once. If the
+/// address is in use, tries for half a second, because a killed process may still be closing its sockets.
 ///
 /// # Errors
 /// The error of the operating system, for example if the address is in use.
@@ -116,6 +117,14 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
         SocketAddr::V6(_) => TcpSocket::new_v6(),
     }?;
     socket.set_reuseaddr(true)?;
+    for _ in 0..50 {
+        match socket.bind(addr) {
+            Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
+                std::thread::sleep(Duration::from_millis(10))
+            }
+            bound => return bound.map(|()| socket),
+        }
+    }
     socket.bind(addr)?;
     Ok(socket)
 }

@@ -15,7 +15,7 @@ use kvstore_raft::{DataDirError, MachineError, Operator, SnapshotCheck};
 use serde::{Deserialize, Serialize};
 
 use crate::cluster::report::{Kept, hex};
-use crate::copy::{partial_path, publish};
+use crate::copy::{create_private, partial_path, publish};
 use crate::failure::Failure;
 use crate::progress::Line;
 
@@ -78,7 +78,9 @@ async fn write(operator: &Operator, partial: &Path) -> Result<(Head, u64), Failu
     let (head, mut stream) = operator.backup().await?;
     let head = Head::from(&head);
     let line = serde_json::to_string(&head).expect("numbers and text can be written as JSON");
-    let mut file = File::create(partial).map_err(Failure::io("create", partial))?;
+    // Other users may have access to a file that an interrupted backup has left.
+    let _ = fs::remove_file(partial);
+    let mut file = create_private(partial)?;
     let mut progress = Line::new("backup:");
     let (mut bytes, mut check) = (0, SnapshotCheck::default());
     let written = writeln!(file, "{line}");
@@ -110,19 +112,11 @@ pub(crate) fn restore(
     dir: &Path,
     name: Option<&str>,
 ) -> Result<Kept, Failure> {
-    let opened = File::open(file).map_err(Failure::io("read", file))?;
-    let all = opened.metadata().map_err(Failure::io("read", file))?.len();
-    let mut reader = BufReader::new(opened);
-    let line = first_line(&mut reader).map_err(Failure::io("read", file))?;
-    let no_backup = |why| Failure::NoBackup {
-        file: file.to_owned(),
-        why,
-    };
-    let head = parse(&line).map_err(no_backup)?;
+    let (head, bytes, mut reader) = open(file)?;
     match kvstore_raft::restore(dir, node, name.unwrap_or(&head.name), &mut reader) {
         Ok(_) => {}
         Err(DataDirError::Machine(MachineError::Snapshot(error))) => {
-            return Err(no_backup(error.to_string()));
+            return Err(no_backup(file, error));
         }
         Err(error) => return Err(error.into()),
     }
@@ -131,7 +125,37 @@ pub(crate) fn restore(
         name.unwrap_or(&head.name),
         dir.display()
     );
-    Ok(kept(dir, all - line.len() as u64, &head, &then))
+    Ok(kept(dir, bytes, &head, &then))
+}
+
+/// Checks that a backup is complete, and that all its checksums match.
+pub(crate) fn verify(file: &Path) -> Result<Kept, Failure> {
+    let (head, bytes, mut reader) = open(file)?;
+    let (mut check, mut piece) = (SnapshotCheck::default(), vec![0; 1 << 20]);
+    while let len @ 1.. = reader.read(&mut piece).map_err(Failure::io("read", file))? {
+        check
+            .take(&piece[..len])
+            .map_err(|error| no_backup(file, error))?;
+    }
+    check.finish().map_err(|error| no_backup(file, error))?;
+    Ok(kept(file, bytes, &head, "; no damage found"))
+}
+
+/// Opens a backup. Returns its first line, the number of bytes after it, and a reader for these bytes.
+fn open(file: &Path) -> Result<(Head, u64, impl Read), Failure> {
+    let opened = File::open(file).map_err(Failure::io("read", file))?;
+    let all = opened.metadata().map_err(Failure::io("read", file))?.len();
+    let mut reader = BufReader::new(opened);
+    let line = first_line(&mut reader).map_err(Failure::io("read", file))?;
+    let head = parse(&line).map_err(|why| no_backup(file, why))?;
+    Ok((head, all.saturating_sub(line.len() as u64), reader))
+}
+
+fn no_backup(file: &Path, why: impl std::fmt::Display) -> Failure {
+    Failure::NoBackup {
+        file: file.to_owned(),
+        why: why.to_string(),
+    }
 }
 
 fn first_line(file: &mut impl BufRead) -> std::io::Result<Vec<u8>> {

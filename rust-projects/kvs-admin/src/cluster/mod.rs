@@ -3,8 +3,8 @@
 //! Commands with `--addr` connect to a running node, and to the leader if only the leader can do the work. `restore` and `unsafe-recover` work on the
 //! data directory of a node that is not running.
 
-mod backup;
-mod report;
+pub(crate) mod backup;
+pub(crate) mod report;
 
 use std::path::{Path, PathBuf};
 

@@ -6,6 +6,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -235,10 +236,18 @@ pub(super) fn export(
     let mut name = path.as_os_str().to_owned();
     name.push(".partial");
     let partial = Path::new(&name);
-    let file = File::create(partial).map_err(write_error)?;
+    // Other users may have access to a file that an interrupted export has left.
+    let _ = std::fs::remove_file(partial);
+    let file = File::options()
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(partial)
+        .map_err(write_error)?;
     let written = export_to(server, pattern, &mut BufWriter::new(&file)).and_then(|()| {
         file.sync_all()
             .and_then(|()| std::fs::rename(partial, path))
+            .and_then(|()| File::open(path.with_file_name("."))?.sync_all())
             .map_err(write_error)
     });
     if written.is_err() {

@@ -22,7 +22,19 @@ pub(crate) fn open(
     dir: &Path,
     policy: SyncPolicy,
 ) -> Result<OpenEngine> {
-    match Identity::choose(&RealFs, dir, engine)? {
+    let engine = Identity::choose(&RealFs, dir, engine)?;
+    let opened = open_engine(engine, dir, policy)?;
+    if engine != EngineKind::Memory {
+        Identity::upgrade(&RealFs, dir)?;
+        if let Some(warning) = RealFs.access_warning(dir) {
+            tracing::warn!("{warning}");
+        }
+    }
+    Ok(opened)
+}
+
+fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<OpenEngine> {
+    match engine {
         EngineKind::Kvs => {
             let engine = LogEngine::open(dir, kvs::Options::default().with_sync(policy))?;
             report(engine.recovery());
@@ -89,6 +101,23 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn server_upgrades_the_directory_of_each_engine() {
+        for kind in [EngineKind::Kvs, EngineKind::Sled, EngineKind::Fjall] {
+            let dir = tempfile::tempdir().unwrap();
+            let format = || Identity::read(&RealFs, dir.path()).unwrap().unwrap().format;
+            let old = open_engine(kind, dir.path(), SyncPolicy::Always).unwrap();
+            old.engine.put(b"key", b"value").unwrap();
+            drop(old);
+            assert_eq!(format(), 1);
+            for _ in 0..2 {
+                let new = open(None, dir.path(), SyncPolicy::Always).unwrap();
+                assert!(new.engine.contains(b"key").unwrap());
+                assert_eq!(format(), 2);
+            }
+        }
+    }
 
     #[test]
     fn info_reports_the_error_of_a_failing_compaction() {

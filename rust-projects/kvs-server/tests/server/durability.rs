@@ -1,5 +1,6 @@
 //! Tests that acknowledged writes survive crashes, and that concurrent writes share syncs.
 
+use std::os::unix::fs::MetadataExt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -7,7 +8,7 @@ use std::time::{Duration, Instant};
 use redis::Commands;
 use test_support::{Signal, until};
 
-use crate::harness::Server;
+use crate::harness::{Server, client};
 
 #[test]
 fn concurrent_increments_are_exact_and_share_syncs() {
@@ -168,4 +169,29 @@ fn client_that_reads_no_replies_does_not_delay_the_shutdown() {
             .contains("did not finish in time")
             .then_some(())
     });
+}
+
+#[test]
+fn server_waits_until_its_predecessor_has_ended() {
+    let dir = tempfile::tempdir().unwrap();
+    let old = Server::start(dir.path(), &[]);
+    thread::scope(|scope| {
+        let new = scope.spawn(|| Server::start(dir.path(), &[]));
+        // The operating system can need this long to end a large process.
+        thread::sleep(Duration::from_millis(500));
+        old.kill();
+        assert_eq!(new.join().unwrap().keys(), 0);
+    });
+}
+
+#[test]
+fn only_the_owner_can_read_an_export() {
+    let (server, dir) = Server::in_memory(&[]);
+    let file = dir.path().join("pairs.jsonl");
+    assert!(
+        client(&server, &["export", file.to_str().unwrap()])
+            .status
+            .success()
+    );
+    assert_eq!(file.metadata().unwrap().mode() & 0o077, 0);
 }

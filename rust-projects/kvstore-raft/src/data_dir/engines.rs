@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use replica::{Staging, StateEngine};
 use storage::file::FileSystem;
-use storage::kvs::{LogEngine, Options};
+use storage::kvs::{LogEngine, Options, is_engine_file};
 
 /// The engines of a data directory.
 #[derive(Debug, Clone)]
@@ -41,6 +41,9 @@ pub enum StateError {
     /// The content of the file `STATE` is not the name of an engine's directory.
     #[error("{} does not contain the name of the state machine's directory", .0.display())]
     NoName(PathBuf),
+    /// A file of the engine is damaged or missing. Contains the file and the damage.
+    #[error("{0}; replace this node with a new one that has an empty directory and another id")]
+    Damaged(String),
     /// The engine or a file failed.
     #[error(transparent)]
     Storage(#[from] storage::Error),
@@ -73,13 +76,15 @@ fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     number.ok_or(StateError::NoName(path))
 }
 
-/// Deletes all files of a directory, durably: an engine created there later finds no old files, even after a crash.
+/// Deletes the engine's files in a directory, durably: an engine created there later finds no old files, even after a crash.
 fn empty(files: &dyn FileSystem, dir: &Path) -> storage::Result<()> {
     if !files.exists(dir)? {
         return Ok(());
     }
     for path in files.list(dir)? {
-        files.remove(&path)?;
+        if is_engine_file(&path) {
+            files.remove(&path)?;
+        }
     }
     files.sync_dir(dir)
 }
@@ -95,7 +100,14 @@ impl StateDirs {
         // An earlier process may have ended before it synced the directory. Make the entry of `STATE` durable before the files of other
         // engines are deleted.
         files.sync_dir(dir)?;
-        let engine = LogEngine::open(&dir.join(name(number)), options.clone())?;
+        let engine = LogEngine::open(&dir.join(name(number)), options.clone());
+        let engine = engine.map_err(|error| match error {
+            storage::Error::Corrupt { path, offset, what } => StateError::Damaged(format!(
+                "{} is damaged at offset {offset}: {what}",
+                path.display()
+            )),
+            error => error.into(),
+        })?;
         for other in 0.. {
             let path = dir.join(name(other));
             if !files.exists(&path)? && other > number {

@@ -102,7 +102,7 @@ impl DataDirError {
                 | Self::NoIdentity(_)
                 | Self::UnknownIdentity(_)
                 | Self::Machine(_)
-                | Self::State(StateError::NoName(_))
+                | Self::State(StateError::NoName(_) | StateError::Damaged(_))
                 | Self::Open(_)
         )
     }

@@ -39,6 +39,9 @@ pub(crate) fn keep_token(dir: &Path, token: &Token) -> Result<(), DataDirError> 
 
 /// Opens the state machine's engines. Only the log is synced for each write: after a crash, the node applies the entries of the log again.
 pub(crate) fn open_states(dir: &Path, segment_bytes: u64) -> Result<StateDirs, StateError> {
+    if let Some(warning) = RealFs.access_warning(dir) {
+        tracing::warn!("{warning}");
+    }
     let options = storage::kvs::Options {
         sync: SyncPolicy::Never,
         segment_bytes,
@@ -63,6 +66,7 @@ pub(crate) fn open(
     segment_bytes: u64,
     engine: Arc<dyn StateEngine>,
 ) -> Result<(Replica, RaftLog), DataDirError> {
+    require_log(dir)?;
     let seed = RandomState::new().hash_one(identity.node);
     let options = raft_log::Options {
         segment_bytes,
@@ -88,6 +92,18 @@ pub(crate) fn open(
         log.sync()?;
     }
     Ok((replica, log))
+}
+
+/// Refuses a directory whose node has run before, but has no log: the node would forget its vote.
+fn require_log(dir: &Path) -> Result<(), DataDirError> {
+    let log = log_dir(dir);
+    let is_segment = |path: &PathBuf| storage::log::segment_id(path).is_some();
+    let has_log = RealFs.exists(&log)? && RealFs.list(&log)?.iter().any(is_segment);
+    if has_log || !RealFs.exists(&dir.join("BOOT"))? {
+        return Ok(());
+    }
+    let what = format!("the Raft log in {} is missing", log.display());
+    Err(DataDirError::Damaged { what })
 }
 
 fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {
@@ -127,7 +143,16 @@ fn next_boot(data_dir: &Path) -> Result<u64, DataDirError> {
         false => 0,
     };
     let boot: u64 = before + 1;
-    RealFs.write_durably(&path, format!("{boot}\n").as_bytes())?;
+    let line = format!("{boot}\n");
+    match RealFs.write_durably(&path, line.as_bytes()) {
+        // Overwriting the file needs no space.
+        Err(storage::Error::DiskFull { .. }) if before > 0 => {
+            let file = RealFs.open(&path)?;
+            file.write_all_at(line.as_bytes(), 0)?;
+            file.sync_data()?;
+        }
+        written => written?,
+    }
     Ok(boot)
 }
 
