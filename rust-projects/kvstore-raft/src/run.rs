@@ -123,7 +123,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let guard = config.access.guard(config.addr, config.peer_addr)?;
     let authenticator = authenticator(&config, &guard)?;
     let connections = MaxConnections::allowed()?;
-    RealFs.wait_until_unlocked(&config.data_dir);
+    storage::file::RealFs.wait_until_unlocked(&config.data_dir);
     let listener = listen(&mut config.addr)?;
     let peer_listener = listen(&mut config.peer_addr)?;
     let metrics_listener = match config.metrics_addr {
@@ -296,7 +296,7 @@ fn start(
     let settings = settings(config, identity);
     let (replica, log) = open(dir, identity, settings, segment_bytes, states.engine())?;
     // From now on this node can receive snapshots.
-    let _ = found.set(states);
+    let _ = found.set(states.clone());
     let peers = Peers::connect(
         &identity.cluster_text(),
         config.id,
@@ -308,7 +308,13 @@ fn start(
     );
     let peers = peers.map_err(RunError::PeerAddress)?;
     Ok(Node::new(
-        replica, log, peers, shared, inbox, incoming, started,
+        replica,
+        (log, states),
+        peers,
+        shared,
+        inbox,
+        incoming,
+        started,
     ))
 }
 

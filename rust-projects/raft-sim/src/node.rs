@@ -136,5 +136,6 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Removed => 13,
         Event::Decided(decided) => 14 | (decided.len() as u64) << 8,
         Event::Lead(client) => 15 | client << 8,
+        Event::Space(space) => 20 | space.available << 8,
     }
 }

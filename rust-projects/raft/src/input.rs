@@ -81,6 +81,9 @@ pub enum Refused {
     /// Too many bytes in the log are not committed yet.
     #[error("too many bytes of the log are not committed yet; try again later")]
     Busy,
+    /// The disks have too little space for the request. The caller of the core decides this.
+    #[error("disk full: delete keys or add disk space")]
+    DiskFull,
     /// The leader is transferring its leadership to the server with this id, and accepts no proposals in the meantime.
     #[error("leadership is being transferred to server {0}")]
     Transferring(NodeId),

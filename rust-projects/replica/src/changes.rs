@@ -88,13 +88,17 @@ impl Replica {
         &mut self,
         decided: Vec<(Client, Changes)>,
     ) -> Result<(), MachineError> {
-        let (good, stale): (Vec<_>, Vec<_>) = decided
+        let (mut good, stale): (Vec<_>, Vec<_>) = decided
             .into_iter()
             .partition(|(_, changes)| self.leads_in(changes.term));
         let why = Refused::NotLeader(self.core.leader());
         for (client, _) in stale {
             self.refuse(client, why);
         }
+        good.retain(|(client, changes)| {
+            let admitted = self.admit_changes(&changes.batch);
+            admitted.map_err(|why| self.refuse(*client, why)).is_ok()
+        });
         let (clients, bodies): (Vec<_>, Vec<_>) = good
             .into_iter()
             .map(|(client, changes)| (client, Body::Changes(changes)))

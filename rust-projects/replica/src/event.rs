@@ -13,6 +13,7 @@ use crate::changes::{Changes, Lead};
 use crate::orders::{MembershipError, Order};
 use crate::record::{Request, RequestId};
 use crate::registry::{Member, Registry};
+use crate::space::Space;
 use crate::staging::ReceivedSnapshot;
 use crate::stopping::Stop;
 
@@ -51,6 +52,8 @@ pub enum Event {
     Persisted(WriteNumber),
     /// The engine has made all entries up to this index durable, as [`Actions::flush`] requested.
     Flushed(Index),
+    /// The caller has measured the disk. It should do so about ten times per second.
+    Space(Space),
     /// The transport has sent a snapshot to another server, or has failed to.
     SnapshotSent {
         /// The receiver of the snapshot.
@@ -110,6 +113,8 @@ pub enum PeerMessage {
         /// The reason why the request was not proposed.
         why: Refused,
     },
+    /// The number of bytes that the sender can still accept for its disk. Only servers with little space send this message.
+    Room(u64),
     /// The sender's address and version.
     Announce(Member),
     /// The receiver was removed from the cluster.

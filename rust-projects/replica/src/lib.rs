@@ -37,7 +37,7 @@
 //! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were already applied.
 //! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` is the range of keys that
 //!   they are for.
-//! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes.
+//! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes. `space` handles full disks.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
 //! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
 //! - `orders` handles the commands of operators, and `stopping` a graceful stop.
@@ -58,6 +58,7 @@ mod replica;
 mod requests;
 mod sessions;
 mod snapshot;
+mod space;
 mod staging;
 mod stopping;
 mod stream;
@@ -75,6 +76,7 @@ pub use registry::{Member, Registry};
 pub use replica::{MAX_BOOT, OpenError, Recovered, Replica};
 pub use sessions::WINDOW;
 pub use snapshot::{Restore, Snapshot};
+pub use space::Space;
 pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
 pub use stopping::Stop;
 pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};

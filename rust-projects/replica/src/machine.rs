@@ -26,6 +26,7 @@ use crate::region::Region;
 use crate::registry::Registry;
 use crate::sessions::Sessions;
 use crate::snapshot::Snapshot;
+use crate::space::without_overwritten;
 use crate::stream::StreamError;
 use crate::upgrade::{decode_version, version_byte};
 
@@ -238,7 +239,7 @@ impl Machine {
     /// clients have sent to server `node` since its latest start, which has the number `boot`.
     ///
     /// # Errors
-    /// After an error, no entry was applied, and the state machine must not be used any more.
+    /// After an error, no entry was applied, and the state machine must not be used before [`Machine::reload`].
     pub(crate) fn apply(
         &mut self,
         entries: &[Entry],
@@ -266,9 +267,34 @@ impl Machine {
             }
         }
         batch.put(OWN_KEY, self.own.encode());
-        engine.submit(&batch)?;
+        engine.submit(&batch).or_else(|error| match error {
+            storage::Error::DiskFull { .. } => engine.submit(&without_overwritten(&batch)?),
+            error => Err(error),
+        })?;
         engine.commit()?;
         Ok((applied, effects))
+    }
+
+    /// Returns to the state that the engine contains, after the engine has refused a batch.
+    pub(crate) fn reload(&mut self) -> Result<(), MachineError> {
+        let stored = Self::open(Arc::clone(&self.engine), &self.own.configuration)?;
+        (self.own, self.registry, self.region) = (stored.own, stored.registry, stored.region);
+        Ok(())
+    }
+
+    /// Returns the number of bytes that `request` would write if it were applied now.
+    pub(crate) fn written_bytes(&self, request: &Request) -> usize {
+        let (reader, mut batch) = (self.engine.latest(), Batch::new());
+        // An error occurs again when the request is applied, and is handled then.
+        let _ = decide::apply(
+            request,
+            reader,
+            self.moment(),
+            self.bounds,
+            false,
+            &mut batch,
+        );
+        batch.ops().iter().map(op_bytes).sum()
     }
 
     fn apply_one(

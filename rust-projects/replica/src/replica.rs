@@ -17,6 +17,7 @@ use crate::reads::Reads;
 use crate::registry::Registry;
 use crate::requests::Requests;
 use crate::snapshot::Snapshot;
+use crate::space::Disks;
 use crate::staging::ReceivedSnapshot;
 use crate::stopping::Stopping;
 use crate::stream::StreamError;
@@ -74,6 +75,7 @@ pub struct Replica {
     pub(crate) requests: Requests,
     pub(crate) reads: Reads,
     pub(crate) decided: Decided,
+    pub(crate) disks: Disks,
     pub(crate) upkeep: Maintenance,
     pub(crate) orders: Vec<Pending>,
     pub(crate) announcement: Announcement,
@@ -138,6 +140,7 @@ impl Replica {
             requests: Requests::default(),
             reads: Reads::new(boot),
             decided: Decided::default(),
+            disks: Disks::default(),
             upkeep: Maintenance::new(applied.index, now.time),
             settings,
             now,
@@ -187,6 +190,7 @@ impl Replica {
                 self.drive(Input::Persisted(number))?;
                 self.release(number);
             }
+            Event::Space(space) => self.measured(space)?,
             Event::Flushed(index) => self.flushed(index)?,
             Event::SnapshotSent { to, delivered } => {
                 if !delivered {
@@ -221,6 +225,7 @@ impl Replica {
                 message: Message::InstallSnapshot { .. },
                 ..
             }) => {}
+            PeerMessage::Raft(envelope) if !self.admit_message(&envelope.message) => {}
             PeerMessage::Raft(envelope) => self.drive(Input::Message(envelope))?,
             PeerMessage::Forward {
                 term,
@@ -234,6 +239,9 @@ impl Replica {
                 attempt,
                 why,
             } => self.not_proposed(boot, sequence, attempt, why),
+            PeerMessage::Room(room) => {
+                self.disks.reports.insert(from, (room, self.now.time));
+            }
             PeerMessage::Announce(member) => self.announced(from, member)?,
             PeerMessage::Removed => self.was_removed(),
         }
@@ -244,12 +252,14 @@ impl Replica {
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let applied = self.machine.applied().index;
-        if !self.to_apply.is_empty() || self.reads.is_ready(applied) {
+        let can_apply = !self.to_apply.is_empty() && self.disks.apply_again.is_none();
+        if can_apply || self.reads.is_ready(applied) {
             return Some(self.now.time);
         }
         let orders = self.orders.iter().map(Pending::deadline).min();
         let all = [
             self.core.deadline(),
+            self.disks.apply_again,
             self.requests.deadline(),
             self.reads.deadline(),
             self.upkeep.deadline(self.is_leader(), applied),
@@ -352,9 +362,9 @@ impl Replica {
 
     /// Applies one batch of committed entries. The next step applies more of them, so that many entries do not delay heartbeats and votes.
     fn apply_committed(&mut self) -> Result<(), MachineError> {
-        let (node, boot) = (self.core.id(), self.boot);
-        let max_bytes = self.settings.apply_bytes;
-        let (applied, effects) = self.machine.apply(&self.to_apply, node, boot, max_bytes)?;
+        let Some((applied, effects)) = self.apply_if_space()? else {
+            return Ok(());
+        };
         self.upkeep.applied(&self.to_apply[..applied]);
         self.to_apply.drain(..applied);
         for (id, were_applied) in effects.decided {
@@ -429,6 +439,7 @@ impl Replica {
         // Drop the old snapshot. It is older than the new one, and belongs to the replaced engine.
         self.snapshot = None;
         self.to_apply.clear();
+        self.disks.apply_again = None;
         self.upkeep.installed(meta.last.index);
         let (node, boot) = (self.core.id(), self.boot);
         let machine = &self.machine;

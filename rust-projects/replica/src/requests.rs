@@ -99,6 +99,10 @@ impl Replica {
                     .push((client, Answer::Refused(Refused::Busy)));
                 continue;
             }
+            if let Err(why) = self.admit_request(&request) {
+                self.refuse(client, why);
+                continue;
+            }
             self.requests.last_sequence = next;
             let pending = Pending {
                 client,
@@ -230,6 +234,10 @@ impl Replica {
             Err(Refused::NotLeader(self.core.leader()))
         } else if outside_window || self.is_behind() {
             Err(Refused::Busy)
+        } else if let Err(why) = self.admit_request(&request) {
+            // Servers of version 0.1 do not know the reason `DiskFull`.
+            let is_known = self.machine.version() >= commands::Version::V0_2;
+            Err(if is_known { why } else { Refused::Busy })
         } else {
             self.propose_records(vec![Body::Request(origin, request)])?
         };
@@ -245,8 +253,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles the answer that the receiver of a forwarded request did not propose it. If the leader was busy and no other attempt can be in the log,
-    /// the client gets the answer `Busy`.
+    /// Handles the answer that the receiver of a forwarded request did not propose it. If the leader was busy or had no space, and no other attempt can be in the log,
+    /// the client gets this refusal.
     pub(crate) fn not_proposed(&mut self, boot: u64, sequence: u64, attempt: u64, why: Refused) {
         let Some(pending) = self
             .requests
@@ -258,7 +266,7 @@ impl Replica {
         };
         pending.open.remove(&attempt);
         pending.given = None;
-        if why == Refused::Busy && pending.open.is_empty() {
+        if matches!(why, Refused::Busy | Refused::DiskFull) && pending.open.is_empty() {
             self.actions
                 .answers
                 .extend(self.requests.answer(sequence, Answer::Refused(why)));

@@ -19,6 +19,8 @@ pub(crate) struct Maintenance {
     unflushed_bytes: usize,
     flushing: bool,
     flushed: Index,
+    /// The last entry to remove after the next flush, even if the log is short.
+    pub(crate) trim_to: Option<Index>,
     /// Size of the applied entries in the log, in bytes.
     log_bytes: usize,
     /// For each follower that is receiving a snapshot, the last log entry that it does not need any more. The entries after it are not compacted
@@ -36,6 +38,7 @@ impl Maintenance {
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
             flushed: 0,
+            trim_to: None,
             log_bytes: 0,
             pins: BTreeMap::new(),
         }
@@ -80,7 +83,8 @@ impl Maintenance {
 impl Replica {
     pub(crate) fn run_maintenance(&mut self) -> Result<(), MachineError> {
         let applied = self.machine.applied().index;
-        if !self.upkeep.flushing && self.upkeep.unflushed_bytes >= self.settings.flush_bytes {
+        let is_due = self.upkeep.unflushed_bytes >= self.settings.flush_bytes;
+        if !self.upkeep.flushing && (is_due || self.upkeep.trim_to.is_some()) {
             self.upkeep.flushing = true;
             self.upkeep.unflushed_bytes = 0;
             self.actions.flush = Some(applied);
@@ -115,9 +119,6 @@ impl Replica {
     pub(crate) fn flushed(&mut self, index: Index) -> Result<(), MachineError> {
         self.upkeep.flushing = false;
         self.upkeep.flushed = self.upkeep.flushed.max(index);
-        if self.upkeep.log_bytes < self.settings.compact_bytes {
-            return Ok(());
-        }
         let Some(last) = self.compaction_end() else {
             return Ok(());
         };
@@ -131,18 +132,24 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the last entry that can be deleted from the log. It must be durable in the engine, not among the latest entries that are always kept,
+    /// Returns the last entry that can be deleted from the log. It must be durable in the engine, not among the latest entries that are usually kept,
     /// and not needed by a follower that is receiving a snapshot.
     fn compaction_end(&mut self) -> Option<LogId> {
+        let durable = self.upkeep.flushed.min(self.core.applied());
+        let is_long = self.upkeep.log_bytes >= self.settings.compact_bytes;
         let mut kept = 0;
-        let from_end = self.core.entries().rev();
-        let behind_tail = from_end
+        let mut before_tail = self
+            .core
+            .entries()
+            .rev()
             .filter(|entry| {
                 kept += entry.size();
                 kept > self.settings.keep_bytes
             })
-            .map(|entry| entry.id.index)
-            .find(|&index| index <= self.upkeep.flushed.min(self.core.applied()))?;
+            .map(|entry| entry.id.index);
+        let usual = is_long.then(move || before_tail.find(|&index| index <= durable));
+        let early = self.upkeep.trim_to.take().map(|last| last.min(durable));
+        let behind_tail = usual.flatten().max(early)?;
         let end = self.pinned(behind_tail).unwrap_or(behind_tail);
         let term = self.core.term_at(end)?;
         (end > self.core.compacted().index).then(|| LogId::new(term, end))
@@ -165,7 +172,7 @@ impl Replica {
     }
 
     /// Returns the total size of the applied log entries after `index`, in bytes.
-    fn bytes_behind(&self, index: Index) -> usize {
+    pub(crate) fn bytes_behind(&self, index: Index) -> usize {
         let applied = self.core.applied();
         let entries = self.core.entries().rev();
         entries

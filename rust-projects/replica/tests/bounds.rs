@@ -1,5 +1,7 @@
 //! Tests of a replica's limits: requests beyond a limit are refused as busy, and have no effect.
 
+#[path = "bounds/space.rs"]
+mod space;
 mod support;
 
 use raft::Refused;

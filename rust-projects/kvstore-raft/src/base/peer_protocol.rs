@@ -56,6 +56,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
                 node,
             })
         }
+        PeerMessage::Room(bytes) => pb::message::Body::Room(bytes),
         PeerMessage::Announce(member) => pb::message::Body::Announce(pb::Announce {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -110,12 +111,14 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
             attempt: refused.attempt,
             why: match refused.why() {
                 pb::Refusal::Busy => Refused::Busy,
+                pb::Refusal::DiskFull => Refused::DiskFull,
                 pb::Refusal::Transferring => Refused::Transferring(refused.node),
                 pb::Refusal::NotLeader | pb::Refusal::Unspecified => {
                     Refused::NotLeader((refused.node != 0).then_some(refused.node))
                 }
             },
         },
+        pb::message::Body::Room(bytes) => PeerMessage::Room(bytes),
         pb::message::Body::Announce(member) => PeerMessage::Announce(checked_member(Member {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -175,6 +178,7 @@ pub(crate) fn format(format: u32) -> Result<u8> {
 fn encode_refusal(why: Refused) -> (pb::Refusal, NodeId) {
     match why {
         Refused::Busy => (pb::Refusal::Busy, 0),
+        Refused::DiskFull => (pb::Refusal::DiskFull, 0),
         Refused::Transferring(to) => (pb::Refusal::Transferring, to),
         Refused::NotLeader(leader) => (pb::Refusal::NotLeader, leader.unwrap_or(0)),
         // A forwarded request never fails with these errors. Only operators' commands do.
@@ -466,6 +470,7 @@ mod tests {
         let request = vec![vec![Bytes::from_static(b"SET"), Bytes::new()], vec![]];
         let refusals = [
             Refused::Busy,
+            Refused::DiskFull,
             Refused::NotLeader(None),
             Refused::NotLeader(Some(2)),
             Refused::Transferring(2),
@@ -490,6 +495,7 @@ mod tests {
                 format: 4,
                 incarnation: 1 << 100,
             }),
+            PeerMessage::Room(7),
             PeerMessage::Removed,
         ];
         for sent in others.into_iter().chain(refusals) {

@@ -12,9 +12,9 @@ use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use replica::{Staging, StateEngine};
+use replica::{Space, Staging, StateEngine};
 use storage::file::FileSystem;
-use storage::kvs::{LogEngine, Options, is_engine_file};
+use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 
 /// The engines of a data directory.
 #[derive(Debug, Clone)]
@@ -24,6 +24,8 @@ pub(crate) struct StateDirs(Arc<Inner>);
 struct Inner {
     dir: PathBuf,
     options: Options,
+    /// The disk space that all engines and the log can use on a full disk.
+    reserve: Arc<Reserve>,
     places: Mutex<Places>,
 }
 
@@ -94,8 +96,12 @@ impl StateDirs {
     ///
     /// # Errors
     /// [`StateError`].
-    pub(crate) fn open(dir: &Path, options: Options) -> Result<Self, StateError> {
+    pub(crate) fn open(dir: &Path, mut options: Options) -> Result<Self, StateError> {
         let files = Arc::clone(&options.files);
+        let reserve = Reserve::open(&files, dir, options.reserve_bytes);
+        options.shared_reserve = Some(Arc::clone(&reserve));
+        options.segment_bytes =
+            storage::log::fit_segment_bytes(&*files, dir, options.segment_bytes);
         let number = in_use(&*files, dir)?;
         // An earlier process may have ended before it synced the directory. Make the entry of `STATE` durable before the files of other
         // engines are deleted.
@@ -124,6 +130,7 @@ impl StateDirs {
         Ok(Self(Arc::new(Inner {
             dir: dir.to_owned(),
             options,
+            reserve,
             places: Mutex::new(places),
         })))
     }
@@ -133,6 +140,40 @@ impl StateDirs {
         Arc::new(self.0.places().live.1.clone())
     }
 
+    /// Adapts the reserve to the amount of data, and measures the disk. `log_bytes` is the size of the log's files.
+    pub(crate) fn measure(&self, log_bytes: u64) -> Space {
+        let Inner {
+            dir,
+            options,
+            reserve,
+            ..
+        } = &*self.0;
+        let data_bytes = self.0.places().live.1.stats().live_bytes;
+        let available = match reserve.resize(data_bytes, options.segment_bytes) {
+            Err(storage::Error::DiskFull { .. }) => 0,
+            _ => options.files.space(dir).available,
+        };
+        Space {
+            available,
+            reserved: reserve.usable_bytes(Purpose::Essential),
+            reserved_for_deletions: reserve.usable_bytes(Purpose::Deletion),
+            data_bytes,
+            log_bytes,
+        }
+    }
+
+    /// Runs `write`, which writes to the log, and lets it use the reserve. Returns false if the disk is too full even with the reserve.
+    pub(crate) fn write_log<T>(
+        &self,
+        mut write: impl FnMut() -> raft_log::Result<T>,
+    ) -> raft_log::Result<bool> {
+        let written = self.0.reserve.retry(Purpose::Essential, || match write() {
+            Err(raft_log::Error::DiskFull { path }) => Err(storage::Error::DiskFull { path }),
+            result => Ok(result),
+        });
+        Ok(written.ok().transpose()?.is_some())
+    }
+
     /// Creates an empty engine beside the one in use.
     ///
     /// # Errors
@@ -140,8 +181,10 @@ impl StateDirs {
     pub(crate) fn stage(&self) -> storage::Result<Box<dyn Staging>> {
         let inner = Arc::clone(&self.0);
         let number = inner.take_number();
-        let opened = empty(&*inner.options.files, &inner.path(number))
-            .and_then(|()| LogEngine::open(&inner.path(number), inner.options.clone()));
+        let opened = inner.reserve.retry(Purpose::Essential, || {
+            empty(&*inner.options.files, &inner.path(number))?;
+            LogEngine::open(&inner.path(number), inner.options.clone())
+        });
         let engine = opened.inspect_err(|_| inner.release(number))?;
         Ok(Box::new(StagedEngine {
             inner,
@@ -211,10 +254,10 @@ impl Staging for StagedEngine {
         let inner = Arc::clone(&self.inner);
         let text = format!("{}\n", name(self.number));
         // If the file `STATE` cannot be written, a restart may open the old or the new engine, so both are kept.
-        inner
-            .options
-            .files
-            .write_durably(&pointer(&inner.dir), text.as_bytes())?;
+        let (files, path) = (&inner.options.files, pointer(&inner.dir));
+        inner.reserve.retry(Purpose::Essential, || {
+            files.write_durably(&path, text.as_bytes())
+        })?;
         if let Some(engine) = engine {
             let former = std::mem::replace(&mut inner.places().live, (self.number, engine));
             inner.put_away(former.0, former.1);

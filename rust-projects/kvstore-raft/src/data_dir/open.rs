@@ -45,7 +45,6 @@ pub(crate) fn open_states(dir: &Path, segment_bytes: u64) -> Result<StateDirs, S
     let options = storage::kvs::Options {
         sync: SyncPolicy::Never,
         segment_bytes,
-        reserve_bytes: segment_bytes,
         ..storage::kvs::Options::default()
     };
     StateDirs::open(dir, options)

@@ -28,6 +28,7 @@ use super::request_queue::{
 };
 use crate::base::metrics::Consistency;
 use crate::base::now_ms;
+use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::GROUP;
 use crate::data_dir::safe_points;
 
@@ -35,8 +36,10 @@ use crate::data_dir::safe_points;
 const MAX_BATCH: usize = 4096;
 /// Maximum time for processing requests between two syncs of the log, so that slow reads do not delay heartbeats.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
-/// Maximum time that the thread waits for a request.
-const MAX_WAIT: Duration = Duration::from_secs(1);
+/// Maximum time that the thread waits for a request, and usual time between two measurements of the disk.
+const MAX_WAIT: Duration = Duration::from_millis(100);
+/// The node warns if its disk has room for less than this number of bytes.
+const LITTLE_ROOM: u64 = 1 << 20;
 
 /// The reason why a node stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +66,13 @@ struct Waiting {
 pub(crate) struct Node {
     replica: Replica,
     log: RaftLog,
+    states: StateDirs,
+    /// Writes and a purge that the log has not accepted yet. On a full disk, they wait here.
+    unwritten: Vec<(raft_log::GroupId, raft::Write)>,
+    purge: Option<(raft::LogId, raft::Configuration)>,
+    /// Time of the last measurement of the disk, and the last applied entry at that time.
+    measured: Option<(Duration, Index)>,
+    is_disk_full: bool,
     peers: Peers,
     shared: Shared,
     inbox: NodeHandle,
@@ -83,7 +93,7 @@ impl Node {
     /// Creates a node that is not running yet. `started` is the start of the replica's clock.
     pub(crate) fn new(
         replica: Replica,
-        log: RaftLog,
+        (log, states): (RaftLog, StateDirs),
         peers: Peers,
         shared: Shared,
         inbox: NodeHandle,
@@ -95,6 +105,11 @@ impl Node {
             observer: Observer::new(replica.core(), metrics),
             replica,
             log,
+            states,
+            unwritten: Vec::new(),
+            purge: None,
+            measured: None,
+            is_disk_full: false,
             peers,
             shared,
             inbox,
@@ -127,6 +142,7 @@ impl Node {
                 return Ok(why);
             }
             let now = self.now();
+            self.measure_disk(now.time)?;
             let wait = self.replica.deadline().map_or(MAX_WAIT, |deadline| {
                 deadline.saturating_sub(now.time).min(MAX_WAIT)
             });
@@ -139,6 +155,36 @@ impl Node {
             }
             self.carry_out()?;
         }
+    }
+
+    /// Tells the replica how much space the disk has, if a measurement is due.
+    fn measure_disk(&mut self, now: Duration) -> Result<(), NodeError> {
+        let applied = self.replica.machine().applied().index;
+        let is_due = |(at, index)| {
+            now >= at + MAX_WAIT || (applied > index && self.replica.needs_measurement())
+        };
+        if !self.measured.is_none_or(is_due) {
+            return Ok(());
+        }
+        self.measured = Some((now, applied));
+        let mut space = self.states.measure(self.log.stats().bytes);
+        if !self.unwritten.is_empty() {
+            (
+                space.available,
+                space.reserved,
+                space.reserved_for_deletions,
+            ) = (0, 0, 0);
+        }
+        self.step(Event::Space(space))?;
+        let room = self.replica.room();
+        if !self.is_disk_full && room < LITTLE_ROOM {
+            self.is_disk_full = true;
+            tracing::warn!("the disk is full or nearly full: delete keys or add disk space");
+        } else if self.is_disk_full && room > 2 * LITTLE_ROOM {
+            self.is_disk_full = false;
+            tracing::info!("the disk has space again");
+        }
+        self.carry_out()
     }
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
@@ -279,11 +325,10 @@ impl Node {
     /// to new entries.
     fn carry_out(&mut self) -> Result<(), NodeError> {
         while !self.actions.is_empty() {
-            let mut writes = Vec::new();
-            let mut purge = None;
+            let mut writes = std::mem::take(&mut self.unwritten);
             for actions in std::mem::take(&mut self.actions) {
                 writes.extend(actions.write.map(|write| (GROUP, write)));
-                purge = actions.purge.or(purge);
+                self.purge = actions.purge.or(self.purge.take());
                 if let Some(index) = actions.flush {
                     self.flush(index);
                 }
@@ -291,7 +336,10 @@ impl Node {
             let last = writes.last().map(|(_, write)| write.number);
             if let Some(number) = last {
                 let metrics = self.inbox.metrics();
-                self.log.append(&writes)?;
+                if !self.states.write_log(|| self.log.append(&writes))? {
+                    self.unwritten = writes;
+                    return Ok(());
+                }
                 metrics.log_appends.add(1);
                 let entries = writes.iter().map(|(_, write)| write.entries.len() as u64);
                 metrics.log_entries.add(entries.sum());
@@ -300,9 +348,14 @@ impl Node {
                 metrics.log_sync.observe(began.elapsed());
                 self.step(Event::Persisted(number))?;
             }
-            if let Some((last, configuration)) = purge {
-                self.log.purge(&[(GROUP, last, configuration)])?;
-                self.log.reclaim()?;
+            if let Some((last, configuration)) = &self.purge {
+                let purge = || {
+                    self.log.purge(&[(GROUP, *last, configuration.clone())])?;
+                    self.log.reclaim()
+                };
+                if self.states.write_log(purge)? {
+                    self.purge = None;
+                }
             }
         }
         Ok(())

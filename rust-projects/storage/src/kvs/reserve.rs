@@ -156,7 +156,7 @@ impl Reserve {
     }
 
     /// Frees a small part of the reserve. Returns false if nothing can be freed for this purpose.
-    pub fn release(&self, purpose: Purpose) -> bool {
+    fn release(&self, purpose: Purpose) -> bool {
         let mut state = lock(&self.state);
         let rest = state.bytes - state.usable_bytes(purpose).min(state.step());
         let shrink = || self.files.open(&self.path)?.set_len(rest);

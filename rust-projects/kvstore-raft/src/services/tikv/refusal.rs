@@ -36,6 +36,14 @@ pub(super) fn tell<T: Reply>(
             };
             (Outcome::Busy, error)
         }
+        Failure::DiskFull => {
+            let error = errorpb::Error {
+                message: failure.to_string(),
+                disk_full: Some(errorpb::DiskFull::default()),
+                ..errorpb::Error::default()
+            };
+            (Outcome::RegionError, error)
+        }
         Failure::Refused(refusal) => return about_keys(key_error(refusal)),
         Failure::Deadlock(deadlock) => return about_keys(deadlocked(&deadlock)),
         Failure::Invalid(_) | Failure::TooLarge(_) | Failure::TimestampNotIssued(_) => {
@@ -54,6 +62,7 @@ impl From<Failure> for Status {
                 Code::Unavailable
             }
             Failure::Unknown => Code::Unknown,
+            Failure::DiskFull => Code::ResourceExhausted,
             Failure::Refused(_) | Failure::TimestampNotIssued(_) => Code::FailedPrecondition,
             Failure::Deadlock(_) => Code::Aborted,
             Failure::Invalid(_) | Failure::TooLarge(_) => Code::InvalidArgument,

@@ -86,6 +86,9 @@ pub(super) enum Failure {
     /// For the time of [`PATIENCE`], the quota for client requests was exhausted, or the log accepted no changes.
     #[error("this node is busy; try again later")]
     Busy,
+    /// The disks have too little space for the changes.
+    #[error("{}", Refused::DiskFull)]
+    DiskFull,
     /// The changes are larger than [`MAX_CHANGE_BYTES`]. Contains their size in bytes.
     #[error("the request changes {0} bytes, but a log entry can have at most {max}: write fewer keys at a time", max = MAX_CHANGE_BYTES)]
     TooLarge(usize),
@@ -481,6 +484,7 @@ impl Store {
                 Answer::Stale => return Err(Failure::Stale),
                 Answer::Refused(Refused::Busy) if Instant::now() < deadline => sleep(PAUSE).await,
                 Answer::Refused(Refused::Busy) => return Err(Failure::Busy),
+                Answer::Refused(Refused::DiskFull) => return Err(Failure::DiskFull),
                 Answer::Refused(_) | Answer::NoLeader => return Err(Failure::NotLeader),
                 _ => return Err(Failure::Unknown),
             }

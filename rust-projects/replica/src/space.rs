@@ -1,0 +1,370 @@
+//! Disk space: refuses writes before the disk is full, and shortens the log if space is scarce or the server is idle.
+//!
+//! A committed entry cannot be refused, and a deletion cannot overtake it. So the leader proposes a write only if the leader and a majority have room
+//! for it. If a disk is full nevertheless, its server accepts and applies no more entries until it has space again.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::{Command, Version};
+use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Time};
+use storage::kvs::Purpose;
+use storage::{Batch, Error, Limits, Op};
+
+use crate::decide::op_bytes;
+use crate::event::PeerMessage;
+use crate::machine::{Effects, MachineError};
+use crate::record::{Body, Record, Request};
+use crate::replica::Replica;
+
+/// The available space divided by this number is the *room*: the number of bytes that unfinished writes may have. Each write is stored twice, in
+/// the log and in the engine, and several servers may share a disk.
+const ROOM_DIVISOR: u64 = 8;
+/// Room in bytes that is enough for every request.
+const AMPLE_ROOM: u64 = 1 << 30;
+/// Approximate number of bytes that the log and the engine add to each argument or change.
+const OVERHEAD_BYTES: usize = 32;
+/// Time for which the room that another server has reported is valid.
+const REPORT_LIFETIME: Duration = Duration::from_secs(2);
+/// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
+const IDLE_TIME: Duration = Duration::from_secs(2);
+const IDLE_BYTES: u64 = 64 << 10;
+/// Amount of disk space, in bytes, that is too small to shorten the log or to change the leader for it.
+const SMALL_BYTES: u64 = 1 << 20;
+
+/// A measurement of a server's disk. All numbers are bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Space {
+    /// Free space for new data.
+    pub available: u64,
+    /// Additional space that is reserved for a full disk.
+    pub reserved: u64,
+    /// The part of `reserved` that deletions of single keys may use.
+    pub reserved_for_deletions: u64,
+    /// Size of the current data in the engine.
+    pub data_bytes: u64,
+    /// Size of the files of the log.
+    pub log_bytes: u64,
+}
+
+/// A server's knowledge about its own disk and the disks of the other members.
+#[derive(Debug, Default)]
+pub(crate) struct Disks {
+    /// The last measurement. Without one, no write is refused, and a full disk stops the server.
+    own: Option<Space>,
+    /// Size in bytes of the writes that were not applied at the last measurement, or were accepted after it.
+    spent: u64,
+    /// The room in bytes that other servers have reported, and the time of the report.
+    pub(crate) reports: BTreeMap<NodeId, (u64, Time)>,
+    /// True if a write was refused since the last measurement.
+    has_refused: bool,
+    /// Time of the next attempt to apply entries, if the engine had no space for them.
+    pub(crate) apply_again: Option<Time>,
+    /// The last time at which the server was not idle, and the size of the log in bytes at that time.
+    busy: (Time, u64),
+    /// The time at which the log may be shortened next, and the last entry that may then be removed.
+    next_trim: (Time, Index),
+}
+
+impl Disks {
+    fn room(&self) -> u64 {
+        match self.apply_again {
+            Some(_) => 0,
+            None => self
+                .own
+                .map_or(u64::MAX, |own| own.available / ROOM_DIVISOR),
+        }
+    }
+
+    fn room_of(&self, peer: NodeId) -> u64 {
+        self.reports
+            .get(&peer)
+            .map_or(AMPLE_ROOM, |(room, _)| *room)
+    }
+}
+
+impl Replica {
+    /// Returns the number of bytes that one write can add to this server's disk, as of the last [`crate::Event::Space`].
+    #[must_use]
+    pub fn room(&self) -> u64 {
+        self.disks.room()
+    }
+
+    /// Returns true if so much was written that the caller should pass [`crate::Event::Space`] earlier than usual.
+    #[must_use]
+    pub fn needs_measurement(&self) -> bool {
+        self.disks.spent > self.cluster_room() / 2
+    }
+
+    pub(crate) fn measured(&mut self, space: Space) -> Result<(), MachineError> {
+        let (now, applied) = (self.now.time, self.machine.applied().index);
+        let unapplied = self
+            .core
+            .entries()
+            .rev()
+            .take_while(|entry| entry.id.index > applied);
+        self.disks.spent = unapplied.map(Entry::size).sum::<usize>() as u64;
+        self.disks.own = Some(space);
+        self.disks
+            .reports
+            .retain(|_, (_, at)| now < *at + REPORT_LIFETIME);
+        let room = self.room();
+        if room < AMPLE_ROOM && self.machine.version() >= Version::V0_2 {
+            let peers = self
+                .core
+                .configuration()
+                .1
+                .members()
+                .filter(|&peer| peer != self.core.id());
+            self.actions
+                .messages
+                .extend(peers.map(|peer| (peer, PeerMessage::Room(room))));
+        }
+        self.trim_log(space);
+        if std::mem::take(&mut self.disks.has_refused)
+            && let Some(to) = self.leader_with_more_room()
+        {
+            // If the transfer fails, the next refused write starts another one.
+            let _ = self.propose(Input::Transfer(to))?;
+        }
+        Ok(())
+    }
+
+    /// Returns the room in bytes that a majority has. Only the leader knows it.
+    fn room_of_majority(&self) -> u64 {
+        let least = self
+            .disks
+            .reports
+            .values()
+            .map(|(room, _)| *room)
+            .fold(self.room(), u64::min);
+        let room = |node| match self.core.progress().find(|peer| peer.node == node) {
+            _ if node == self.core.id() => self.room(),
+            Some(peer) if self.now.time < peer.heard + REPORT_LIFETIME => self.disks.room_of(node),
+            // A server that does not answer cannot make up for a full disk.
+            _ => least,
+        };
+        self.core.configuration().1.quorum(room).unwrap_or(least)
+    }
+
+    fn cluster_room(&self) -> u64 {
+        match self.disks.reports.is_empty() || !self.is_leader() {
+            true => self.room(),
+            false => self.room().min(self.room_of_majority()),
+        }
+    }
+
+    /// Returns an up-to-date voter that could accept much more data than this leader.
+    fn leader_with_more_room(&self) -> Option<NodeId> {
+        let wanted = 2 * self.room() + SMALL_BYTES;
+        let mut peers = self.core.progress().filter(|peer| {
+            peer.node != self.core.id()
+                && self.core.configuration().1.is_voter(peer.node)
+                && peer.matched >= self.core.committed()
+                && self.disks.room_of(peer.node) >= wanted
+        });
+        let peer = peers.next()?;
+        (self.room_of_majority() >= wanted).then_some(peer.node)
+    }
+
+    /// Counts a write of `bytes` bytes as accepted, or returns the reason why it must be refused.
+    fn admit(
+        &mut self,
+        bytes: usize,
+        purpose: impl FnOnce(&Self) -> Purpose,
+    ) -> Result<(), Refused> {
+        let Some(own) = self.disks.own else {
+            return Ok(());
+        };
+        let (bytes, mut spent, mut room) = (bytes as u64, self.disks.spent, self.cluster_room());
+        if spent + bytes > room {
+            match purpose(self) {
+                Purpose::Growth => {}
+                // Do not wait for earlier writes that cannot be applied: this deletion may make room for them.
+                Purpose::Deletion if self.disks.apply_again.is_some() => {
+                    (spent, room) = (0, own.reserved_for_deletions / 2)
+                }
+                Purpose::Deletion => room += own.reserved_for_deletions / 2,
+                Purpose::Essential => (spent, room) = (0, room + SMALL_BYTES),
+            }
+        }
+        if bytes > room {
+            self.disks.has_refused = true;
+            return Err(Refused::DiskFull);
+        }
+        if spent + bytes > room {
+            return Err(Refused::Busy);
+        }
+        self.disks.spent += bytes;
+        Ok(())
+    }
+
+    /// Checks that the disks have room for a client's request.
+    pub(crate) fn admit_request(&mut self, request: &Request) -> Result<(), Refused> {
+        let mut bytes = request
+            .iter()
+            .flatten()
+            .map(|argument| argument.len() + OVERHEAD_BYTES)
+            .sum();
+        if self.is_leader()
+            && self.cluster_room() < AMPLE_ROOM
+            && request.iter().any(|command| may_write_much(command))
+        {
+            bytes = self.machine.written_bytes(request).max(bytes);
+        }
+        self.admit(bytes, |_| purpose_of(request))
+    }
+
+    /// Checks that the disks have room for changes that the leader has computed.
+    pub(crate) fn admit_changes(&mut self, batch: &Batch) -> Result<(), Refused> {
+        let bytes = batch
+            .ops()
+            .iter()
+            .map(|op| op_bytes(op) + OVERHEAD_BYTES)
+            .sum();
+        self.admit(bytes, |replica| replica.purpose_of_changes(batch))
+    }
+
+    fn purpose_of_changes(&self, batch: &Batch) -> Purpose {
+        let exists = |key| {
+            self.machine
+                .engine()
+                .latest()
+                .contains(key)
+                .unwrap_or(false)
+        };
+        match batch.ops() {
+            // Transactions need new timestamps to read, and a new safe point to free space. Both overwrite one small record.
+            [Op::Put { key, value }] if value.len() <= 256 && exists(key) => Purpose::Deletion,
+            _ => Purpose::of(batch),
+        }
+    }
+
+    /// Returns false if this follower has no space for the entries in `message`. The leader sends them again later.
+    pub(crate) fn admit_message(&mut self, message: &Message) -> bool {
+        let (Some(own), Message::Append { entries, .. }) = (self.disks.own, message) else {
+            return true;
+        };
+        let bytes = entries.iter().map(Entry::size).sum::<usize>() as u64;
+        let frees_space = || {
+            let purposes: Vec<_> = entries
+                .iter()
+                .filter_map(|entry| self.purpose_of_entry(entry))
+                .collect();
+            purposes.contains(&Purpose::Essential) || !purposes.contains(&Purpose::Growth)
+        };
+        // The leader may have accepted these writes just before the disk became full, so they can use a part of the reserve.
+        let fits = 2 * (self.disks.spent + bytes)
+            <= own.available.saturating_add(own.reserved_for_deletions)
+            || (bytes <= own.available + own.reserved && frees_space());
+        if fits {
+            self.disks.spent += bytes;
+        }
+        fits
+    }
+
+    /// Returns `None` for entries that contain no write of a client.
+    fn purpose_of_entry(&self, entry: &Entry) -> Option<Purpose> {
+        let Payload::Command(command) = &entry.payload else {
+            return None;
+        };
+        match Record::decode(command).ok()?.body {
+            Body::Request(_, request) => Some(purpose_of(&request)),
+            Body::Changes(changes) => Some(self.purpose_of_changes(&changes.batch)),
+            _ => None,
+        }
+    }
+
+    /// Applies the next committed entries, and returns their number and results. Returns `None` if the engine has no space for them.
+    pub(crate) fn apply_if_space(&mut self) -> Result<Option<(usize, Effects)>, MachineError> {
+        if self.disks.apply_again.is_some_and(|at| self.now.time < at) {
+            return Ok(None);
+        }
+        self.disks.apply_again = None;
+        // The second attempt includes more entries, because they may delete the values that do not fit.
+        for max_bytes in [self.settings.apply_bytes, Limits::default().batch_bytes] {
+            match self
+                .machine
+                .apply(&self.to_apply, self.core.id(), self.boot, max_bytes)
+            {
+                Err(MachineError::Engine(Error::DiskFull { .. } | Error::BatchTooLarge { .. }))
+                    if self.disks.own.is_some() =>
+                {
+                    self.machine.reload()?
+                }
+                applied => return applied.map(Some),
+            }
+        }
+        self.disks.apply_again = Some(self.now.time + 2 * self.settings.retry);
+        Ok(None)
+    }
+
+    /// Removes applied entries from the log earlier than usual: if space is scarce, or if the server is idle and has little data.
+    fn trim_log(&mut self, space: Space) {
+        let now = self.now.time;
+        if space.log_bytes.abs_diff(self.disks.busy.1) >= IDLE_BYTES {
+            self.disks.busy = (now, space.log_bytes);
+        }
+        let (due, last) = self.disks.next_trim;
+        if now < due {
+            return;
+        }
+        // The newest entries stay until the next time: this server may become the leader of a follower that lacks them.
+        self.disks.next_trim = (now + self.settings.retry, self.machine.applied().index);
+        let is_scarce = self.cluster_room() < SMALL_BYTES.max(space.log_bytes / 2);
+        let is_wasteful = now >= self.disks.busy.0 + IDLE_TIME
+            && space.data_bytes < self.settings.keep_bytes as u64
+            && (space.log_bytes > SMALL_BYTES || self.snapshot.is_some());
+        if is_scarce || is_wasteful {
+            // Keep the entries that a follower lacks, unless a snapshot is smaller.
+            let compacted = self.core.compacted().index;
+            let needed = self
+                .core
+                .matched()
+                .map(|(_, matched)| matched)
+                .filter(|&matched| {
+                    matched >= compacted
+                        && self.bytes_behind(matched) as u64 <= space.data_bytes + IDLE_BYTES
+                });
+            let last = needed.fold(last, Index::min);
+            self.upkeep.trim_to = (last > compacted).then_some(last);
+        }
+    }
+}
+
+/// Returns whether the command can write much more data than its arguments contain.
+fn may_write_much(command: &[Bytes]) -> bool {
+    const NAMES: [&str; 7] = [
+        "APPEND", "COPY", "MOVE", "RENAME", "RENAMENX", "SETBIT", "SETRANGE",
+    ];
+    Command::parse(command).is_ok_and(|command| NAMES.contains(&command.name()))
+}
+
+fn purpose_of(request: &Request) -> Purpose {
+    let commands = request
+        .iter()
+        .filter_map(|command| Command::parse(command).ok());
+    let purposes = commands
+        .filter(Command::is_write)
+        .map(|command| match command.name() {
+            "FLUSHALL" | "FLUSHDB" => Purpose::Essential,
+            "DEL" | "DELEX" | "DELIFEQ" | "GETDEL" | "UNLINK" => Purpose::Deletion,
+            _ => Purpose::Growth,
+        });
+    purposes.min().unwrap_or(Purpose::Deletion)
+}
+
+/// Returns `batch` without the values that a later change in it overwrites or deletes.
+pub(crate) fn without_overwritten(batch: &Batch) -> storage::Result<Batch> {
+    let ranges = batch
+        .ops()
+        .iter()
+        .filter(|op| matches!(op, Op::DeleteRange { .. }));
+    let keys = storage::flatten(batch, |_| Box::new(std::iter::empty()))?;
+    let keys = keys.into_iter().map(|(key, value)| match value {
+        Some(value) => Op::Put { key, value },
+        None => Op::Delete { key },
+    });
+    Ok(ranges.cloned().chain(keys).collect())
+}

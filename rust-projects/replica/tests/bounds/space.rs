@@ -1,0 +1,147 @@
+//! Tests with full disks.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+use std::path::Path;
+use std::sync::Arc;
+
+use raft::{Configuration, NodeId, Refused};
+use replica::{Answer, Event, Recovered, Replica, Settings, Space};
+use storage::file::fault::FaultFs;
+use storage::kvs::{LogEngine, Options};
+use wire::Reply;
+
+use crate::set;
+use crate::support::{Cluster, one};
+
+const FULL: Option<Answer> = Some(Answer::Refused(Refused::DiskFull));
+const AMPLE: u64 = 1 << 40;
+
+/// Tells `nodes` that their disks have `available` bytes.
+fn measure(cluster: &mut Cluster, nodes: &[NodeId], available: u64) {
+    let space = Space {
+        available,
+        reserved: 4000,
+        reserved_for_deletions: 2000,
+        data_bytes: 0,
+        log_bytes: 2 << 20,
+    };
+    for &node in nodes {
+        cluster.step(node, Event::Space(space));
+    }
+    cluster.pass(100);
+}
+
+fn write(cluster: &mut Cluster, node: NodeId, words: &str) -> Option<Answer> {
+    let client = cluster.write(node, words);
+    cluster.pass(100);
+    cluster.answer(client)
+}
+
+#[test]
+fn full_disks_refuse_values_but_accept_deletions() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    write(&mut cluster, leader, &set(5000));
+    measure(&mut cluster, &[1, 2, 3], 8000);
+    assert_eq!(write(&mut cluster, leader, &set(5000)), FULL);
+    assert_eq!(write(&mut cluster, follower, "SETRANGE key 3000 x"), FULL);
+    measure(&mut cluster, &[1, 2, 3], 0);
+    assert_eq!(
+        write(&mut cluster, follower, "DEL large"),
+        Some(one(Reply::Integer(1)))
+    );
+    assert_eq!(
+        write(&mut cluster, leader, "FLUSHALL"),
+        Some(one(Reply::OK))
+    );
+    assert_eq!(cluster.leader(), leader);
+    measure(&mut cluster, &[1, 2, 3], 1 << 20);
+    assert_eq!(
+        write(&mut cluster, follower, &set(5000)),
+        Some(one(Reply::OK))
+    );
+}
+
+#[test]
+fn writes_need_disk_space_on_a_majority() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, full) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[leader], AMPLE);
+    measure(&mut cluster, &[full], 0);
+    assert_eq!(
+        write(&mut cluster, leader, &set(5000)),
+        Some(one(Reply::OK))
+    );
+    assert_eq!(cluster.read_stale(full, "STRLEN large"), Reply::Integer(0));
+    measure(&mut cluster, &[full % 3 + 1], 0);
+    assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
+    measure(&mut cluster, &[full], AMPLE);
+    cluster.pass(2000);
+    assert_eq!(
+        cluster.read_stale(full, "STRLEN large"),
+        Reply::Integer(5000)
+    );
+}
+
+#[test]
+fn leader_with_a_full_disk_transfers_its_leadership() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[leader], 0);
+    assert_eq!(write(&mut cluster, follower, &set(1)), FULL);
+    measure(&mut cluster, &[leader], 0);
+    assert_eq!(write(&mut cluster, follower, &set(1)), Some(one(Reply::OK)));
+}
+
+#[test]
+fn idle_servers_remove_entries_that_all_followers_have() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let common = cluster.servers[&follower].core().last();
+    cluster.cut_off.insert(follower);
+    write(&mut cluster, leader, &set(1));
+    for _ in 0..30 {
+        measure(&mut cluster, &[1, 2, 3], AMPLE);
+    }
+    assert_eq!(cluster.servers[&leader].core().compacted(), common);
+}
+
+#[test]
+fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
+    for deletion in [None, Some("DEL large"), Some("FLUSHALL")] {
+        let disk = FaultFs::new();
+        disk.set_capacity(Some(50_000));
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            ..Options::small()
+        };
+        let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
+        let log = Recovered {
+            configuration: Configuration::of_voters([1]),
+            ..Recovered::default()
+        };
+        let settings = Settings {
+            apply_bytes: 1000,
+            ..Settings::new(1)
+        };
+        let mut cluster = Cluster::of(1, std::iter::empty(), |_| {});
+        let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
+        cluster.servers.insert(1, replica);
+        cluster.pass(2000);
+        measure(&mut cluster, &[1], AMPLE);
+        let client = cluster.write(1, &set(100_000));
+        measure(&mut cluster, &[1], AMPLE);
+        assert_eq!(write(&mut cluster, 1, &set(1)), FULL);
+        assert_eq!(cluster.answer(client), None);
+        match deletion {
+            Some(words) => assert_eq!(write(&mut cluster, 1, words), None),
+            None => disk.set_capacity(None),
+        }
+        cluster.pass(2000);
+        assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+        let exists = Reply::Integer(deletion.is_none().into());
+        assert_eq!(cluster.read_stale(1, "EXISTS large"), exists);
+    }
+}
