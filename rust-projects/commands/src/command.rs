@@ -100,6 +100,8 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("DECR", 2, ONE_KEY, counters::decr),
     write("DECRBY", 3, ONE_KEY, counters::decrby),
     write("DEL", -2, ALL_KEYS, generic::del),
+    write("DELEX", -2, ONE_KEY, strings::delex).since(Version::V0_2),
+    write("DELIFEQ", 3, ONE_KEY, strings::delifeq).since(Version::V0_2),
     connection("DISCARD", 1, NO_KEYS),
     read("ECHO", 2, NO_KEYS, generic::echo),
     script("EVAL", -3),
@@ -165,7 +167,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     read("TYPE", 2, ONE_KEY, generic::type_of),
     write("UNLINK", -2, ALL_KEYS, generic::del),
     connection("UNWATCH", 1, NO_KEYS),
-    connection("WATCH", -2, ALL_KEYS),
+    connection("WATCH", -2, ALL_KEYS).since(Version::V0_2),
 ];
 
 /// The position of a command in the table of all commands. It may change between releases.

@@ -61,7 +61,7 @@ pub use session::{
     Admitted, Connections, Decision, ServerInfo, Session, SessionContext, SessionSummary,
 };
 pub use version::Version;
-pub use watch::WatchTable;
+pub use watch::{WatchTable, Watches};
 
 use storage::Batch;
 use wire::Reply;

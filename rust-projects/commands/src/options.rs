@@ -92,19 +92,34 @@ pub(crate) fn invalid_expire_time<T>(command: &str) -> Outcome<T> {
     ))))
 }
 
-/// The condition under which SET writes the value.
+/// The condition under which SET or DELEX changes a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub(crate) enum Condition<'a> {
     /// NX: write only if the key does not exist.
     Absent,
     /// XX: write only if the key exists.
     Present,
+    /// IFEQ: write only if the key has this value.
+    Equal(&'a [u8]),
+    /// IFNE: write only if the key has another value, or does not exist.
+    Different(&'a [u8]),
+}
+
+impl<'a> Condition<'a> {
+    /// Returns the condition for the option IFEQ or IFNE, ignoring case.
+    pub(crate) fn comparison(name: &[u8], value: &'a [u8]) -> Option<Self> {
+        match &upper(name)[..] {
+            b"IFEQ" => Some(Self::Equal(value)),
+            b"IFNE" => Some(Self::Different(value)),
+            _ => None,
+        }
+    }
 }
 
 /// The options of SET.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SetOptions<'a> {
-    pub(crate) condition: Option<Condition>,
+    pub(crate) condition: Option<Condition<'a>>,
     pub(crate) returns_old: bool,
     pub(crate) keeps_expiry: bool,
     pub(crate) expiry: Option<Expiry<'a>>,
@@ -116,11 +131,15 @@ impl<'a> SetOptions<'a> {
         while let [name, rest @ ..] = args {
             args = rest;
             match &upper(name)[..] {
-                b"NX" if options.condition != Some(Condition::Present) => {
+                b"NX" if matches!(options.condition, None | Some(Condition::Absent)) => {
                     options.condition = Some(Condition::Absent);
                 }
-                b"XX" if options.condition != Some(Condition::Absent) => {
+                b"XX" if matches!(options.condition, None | Some(Condition::Present)) => {
                     options.condition = Some(Condition::Present);
+                }
+                b"IFEQ" | b"IFNE" if options.condition.is_none() && !rest.is_empty() => {
+                    options.condition = Condition::comparison(name, &rest[0]);
+                    args = &rest[1..];
                 }
                 b"GET" => options.returns_old = true,
                 b"KEEPTTL" if options.expiry.is_none() => options.keeps_expiry = true,

@@ -19,9 +19,17 @@ pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outco
     value_reply(context, &args[1], context.get(&args[1])?)
 }
 
-/// `SET key value [NX | XX] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`: sets the value and the expiry.
+/// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`: sets the value and the expiry.
 pub(crate) fn set(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let options = SetOptions::parse(&args[3..])?;
+    if context.version < Version::V0_2
+        && matches!(
+            options.condition,
+            Some(Condition::Equal(_) | Condition::Different(_))
+        )
+    {
+        return Ok(Version::V0_2.needed_for("SET with IFEQ or IFNE"));
+    }
     store(context, batch, &args[1], &args[2], &options, "set")
 }
 
@@ -84,6 +92,38 @@ pub(crate) fn getdel(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
     let slot = Slot::read(context, &args[1])?;
     slot.remove(batch)?;
     value_reply(context, &args[1], slot.head().cloned())
+}
+
+/// `DELEX key [IFEQ value | IFNE value]` of Redis 8.4: removes the key if the condition holds. Returns 1 if it was removed, otherwise 0.
+pub(crate) fn delex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let condition = match &args[2..] {
+        [] => None,
+        [name, value] => match Condition::comparison(name, value) {
+            None => return refuse("ERR Invalid condition. Use IFEQ or IFNE"),
+            condition => condition,
+        },
+        _ => return Err(Stop::Refuse(wrong_arity("delex"))),
+    };
+    remove_if(condition, context, &args[1], batch)
+}
+
+/// `DELIFEQ key value` of Valkey 9: the same as DELEX with IFEQ.
+pub(crate) fn delifeq(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    remove_if(Some(Condition::Equal(&args[2])), context, &args[1], batch)
+}
+
+fn remove_if(
+    condition: Option<Condition<'_>>,
+    context: &Context<'_>,
+    key: &[u8],
+    batch: &mut Batch,
+) -> Outcome {
+    let slot = Slot::read(context, key)?;
+    let removes = slot.head().is_some() && holds(condition, context, key, slot.head())?;
+    if removes {
+        slot.remove(batch)?;
+    }
+    Ok(Reply::Integer(removes.into()))
 }
 
 /// `MGET key ...`: returns the values of several keys.
@@ -229,11 +269,7 @@ fn store(
         false => Slot::blind(context, key)?,
     };
     let old = slot.head();
-    let holds = match options.condition {
-        None => true,
-        Some(Condition::Absent) => old.is_none(),
-        Some(Condition::Present) => old.is_some(),
-    };
+    let holds = holds(options.condition, context, key, old)?;
     if holds {
         let kept = slot.expires_at_ms().filter(|_| options.keeps_expiry);
         slot.set(batch, payload, deadline_ms.or(kept))?;
@@ -244,6 +280,29 @@ fn store(
         Reply::OK
     } else {
         Reply::Null
+    })
+}
+
+/// Returns whether `key`, whose current value is `old`, meets the condition.
+fn holds(
+    condition: Option<Condition<'_>>,
+    context: &Context<'_>,
+    key: &[u8],
+    old: Option<&Head>,
+) -> Outcome<bool> {
+    let equals = |value: &[u8]| match old {
+        Some(head) if head.len() == value.len() => head
+            .clone()
+            .into_payload(context.reader, key)
+            .map(|payload| payload == value),
+        _ => Ok(false),
+    };
+    Ok(match condition {
+        None => true,
+        Some(Condition::Absent) => old.is_none(),
+        Some(Condition::Present) => old.is_some(),
+        Some(Condition::Equal(value)) => equals(value)?,
+        Some(Condition::Different(value)) => !equals(value)?,
     })
 }
 

@@ -5,8 +5,12 @@ use std::collections::btree_map::Entry;
 
 use bytes::Bytes;
 use storage::Op;
+use wire::Reply;
 
 use crate::{Context, Result, keyspace};
+
+/// Maximum memory for the watched keys of a connection, in bytes.
+const MAX_WATCHED_BYTES: usize = 8 << 20;
 
 /// The watched keys of all connections, with the time of each key's last change. Recording changes takes no time while no keys are watched.
 #[derive(Debug, Default)]
@@ -80,14 +84,14 @@ impl WatchTable {
 
 /// The keys that one connection watches.
 #[derive(Debug, Default)]
-pub(crate) struct Watches {
+pub struct Watches {
     keys: BTreeMap<Bytes, Watch>,
     /// Memory used by the watched keys, in bytes.
     bytes: usize,
 }
 
 /// Returns the approximate memory for watching `key`, in bytes.
-pub(crate) fn watched_bytes(key: &[u8]) -> usize {
+fn watched_bytes(key: &[u8]) -> usize {
     const OVERHEAD_BYTES: usize = 128;
     key.len() + OVERHEAD_BYTES
 }
@@ -104,18 +108,54 @@ impl Watches {
         self.keys.len()
     }
 
-    /// Returns the memory used by the watched keys, in bytes, as calculated by [`watched_bytes`].
-    pub(crate) fn bytes(&self) -> usize {
+    /// Returns the memory used by the watched keys, in bytes.
+    pub fn bytes(&self) -> usize {
         self.bytes
     }
 
-    /// Watches `key` from now on, unless it is already watched.
-    pub(crate) fn add(
+    /// Executes WATCH for `keys`, and returns the reply.
+    ///
+    /// # Errors
+    /// Reading failed, or a value has an unknown format.
+    pub fn add_all(
         &mut self,
         table: &mut WatchTable,
         context: &Context<'_>,
-        key: &[u8],
-    ) -> Result<()> {
+        keys: &[Bytes],
+    ) -> Result<Reply> {
+        let bytes: usize = keys.iter().map(|key| watched_bytes(key)).sum();
+        if self.bytes + bytes > MAX_WATCHED_BYTES {
+            return Ok(Reply::error(format!(
+                "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
+            )));
+        }
+        for key in keys {
+            self.add(table, context, key)?;
+        }
+        Ok(Reply::OK)
+    }
+
+    /// Watches the same keys in another table, from now on.
+    #[must_use]
+    pub fn copy_into(&self, table: &mut WatchTable) -> Self {
+        let keys = self.keys.iter().map(|(key, watch)| {
+            let changed_at = table.watch(key);
+            (
+                key.clone(),
+                Watch {
+                    changed_at,
+                    ..*watch
+                },
+            )
+        });
+        Self {
+            keys: keys.collect(),
+            bytes: self.bytes,
+        }
+    }
+
+    /// Watches `key` from now on, unless it is already watched.
+    fn add(&mut self, table: &mut WatchTable, context: &Context<'_>, key: &[u8]) -> Result<()> {
         if let Entry::Vacant(entry) = self.keys.entry(context.database.value_key(key)) {
             let value = context.get(key)?;
             let watch = Watch {
@@ -129,7 +169,7 @@ impl Watches {
     }
 
     /// Returns true if none of the watched keys has changed or expired since WATCH.
-    pub(crate) fn hold(&self, table: &WatchTable, now_ms: u64) -> bool {
+    pub fn hold(&self, table: &WatchTable, now_ms: u64) -> bool {
         self.keys.iter().all(|(engine_key, watch)| {
             table.changed_at(engine_key) == Some(watch.changed_at)
                 && !watch
@@ -139,7 +179,7 @@ impl Watches {
     }
 
     /// Removes all watches.
-    pub(crate) fn clear(&mut self, table: &mut WatchTable) {
+    pub fn clear(&mut self, table: &mut WatchTable) {
         self.bytes = 0;
         for engine_key in std::mem::take(&mut self.keys).into_keys() {
             table.unwatch(&engine_key);

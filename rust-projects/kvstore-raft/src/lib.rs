@@ -21,7 +21,7 @@
 //! # Limits
 //!
 //! Without certificates, nodes connect to each other on loopback only. Clients on other machines need a password or a certificate, and
-//! nodes and operators need a token. WATCH is not supported.
+//! nodes and operators need a token.
 //!
 //! # How it works
 //!

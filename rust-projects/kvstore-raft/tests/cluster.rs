@@ -3,7 +3,7 @@
 mod support;
 
 use support::place;
-use test_support::leader;
+use test_support::{call, connect, leader};
 use wire::Reply;
 
 #[test]
@@ -24,4 +24,33 @@ fn cluster_keeps_all_writes_when_the_leader_dies() {
     // The restarted node receives the entries that it missed, and serves clients again.
     nodes[dead - 1] = Some(place.start(dead));
     assert_eq!(place.ask(dead, &["GET", "after"]), Reply::bulk("it"));
+}
+
+#[test]
+fn scripts_and_watches_outlive_the_leader() {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    let loaded = place.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);
+    let Reply::Bulk(sha) = loaded else {
+        panic!("{loaded:?}")
+    };
+    let increment = ["EVALSHA", str::from_utf8(&sha).unwrap(), "0"];
+    let dead = leader(place.port(1));
+    let alive = dead % 3 + 1;
+    let mut clients = [(); 3].map(|()| connect(place.port(alive)));
+    for client in &mut clients {
+        assert_eq!(call(client, &["SELECT", "1"]), Reply::OK);
+        assert_eq!(call(client, &["WATCH", "n"]), Reply::OK);
+    }
+    call(&mut clients[2], &["UNWATCH"]);
+    nodes.remove(dead - 1).kill();
+    // This changes another key, because it is in database 0.
+    assert_eq!(place.ask(alive, &["SET", "n", "10"]), Reply::OK);
+    let replies = clients.map(|mut client| {
+        call(&mut client, &["MULTI"]);
+        call(&mut client, &increment);
+        call(&mut client, &["EXEC"])
+    });
+    let executed = |number| Reply::Array(vec![Reply::Integer(number)]);
+    assert_eq!(replies, [executed(1), Reply::NullArray, executed(2)]);
 }

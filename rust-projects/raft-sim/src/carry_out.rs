@@ -2,6 +2,7 @@
 
 use raft::{NodeId, Role};
 use replica::{Actions, Answer, Event};
+use scripting::Interpreter;
 
 use crate::cluster::{Cluster, LocalEvent, Notification, ScheduledEvent, Stepped, position};
 use crate::counters::Sometimes;
@@ -180,9 +181,30 @@ impl Cluster {
         };
         count(&seen, &mut self.counters);
         self.invariants.check(&seen, &mut self.counters)?;
+        if let Some(job) = running.replica.take_job() {
+            self.run_job(id, job);
+        }
         self.carry_out(id, actions);
         self.plan_tick(id);
         Ok(())
+    }
+
+    /// Executes scripts. The server gets the result a little later, and sometimes only after more than an election timeout.
+    fn run_job(&mut self, id: NodeId, job: replica::Job) {
+        thread_local!(static INTERPRETER: Interpreter = Interpreter::new(|| raft::Time::ZERO));
+        let result = INTERPRETER.with(|interpreter| job.run(interpreter));
+        let max_us = if self.random.chance(10) {
+            500_000
+        } else {
+            2000
+        };
+        let done = self.now + self.random.micros(10, max_us);
+        self.plan(
+            done,
+            id,
+            self.node(id).boot,
+            LocalEvent::Feed(Event::Executed(result)),
+        );
     }
 
     fn carry_out(&mut self, id: NodeId, actions: Actions) {

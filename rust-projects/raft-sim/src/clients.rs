@@ -19,6 +19,18 @@ const MAX_OPERATIONS: usize = 48;
 /// Maximum number of states that the linearizability check of one key's history visits.
 const MAX_STATES: usize = 50_000;
 
+/// Increments a counter by a read and a write, so that a script that sees an outdated value loses an increment.
+const INCREMENT_SCRIPT: &str =
+    "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
+
+/// The request that a client has sent last, of the three that increment a counter with WATCH.
+#[derive(Clone, Copy, Debug)]
+enum WatchStage {
+    Watch,
+    Get { watch: u64 },
+    Exec { value: i64 },
+}
+
 /// A key with the history of its operations.
 #[derive(Debug, Default)]
 struct Key {
@@ -42,6 +54,7 @@ struct Waiting {
     node: NodeId,
     reads: bool,
     parts: Vec<Part>,
+    stage: Option<WatchStage>,
 }
 
 /// All clients of a simulation, and the histories of the keys that they use.
@@ -173,20 +186,71 @@ impl Clients {
         if cluster.network.is_partitioned() {
             cluster.counters.add(Sometimes::AskedInPartition);
         }
-        let asked = if reads {
-            cluster.read(node, request)?
-        } else {
-            cluster.write(node, request)?
-        };
-        self.waiting.insert(
-            asked,
+        let mut stage = None;
+        if request.len() == 1 && request[0][0] == "INCR" && self.random.chance(300) {
+            request[0][0] = "WATCH".into();
+            stage = Some(WatchStage::Watch);
+        }
+        self.send(
             Waiting {
                 client,
                 node,
                 reads,
                 parts,
+                stage,
             },
-        );
+            request,
+            cluster,
+        )
+    }
+
+    /// Sends the next request of an increment with WATCH, or ends the increment.
+    fn continue_watch(
+        &mut self,
+        mut waiting: Waiting,
+        replies: &[Reply],
+        cluster: &mut Cluster,
+    ) -> Stepped {
+        let key = Bytes::from(self.keys[waiting.parts[0].key].name.clone());
+        let number = value(replies.last())?;
+        let (stage, request) = match waiting.stage {
+            Some(WatchStage::Watch) => (
+                WatchStage::Get {
+                    watch: number.cast_unsigned(),
+                },
+                vec![vec!["GET".into(), key]],
+            ),
+            Some(WatchStage::Get { watch }) => {
+                let value = number + 1;
+                let set = vec!["SET".into(), key, value.to_string().into()];
+                (
+                    WatchStage::Exec { value },
+                    vec![set, replica::exec_command(&[watch])],
+                )
+            }
+            Some(WatchStage::Exec { value }) if replies.last() == Some(&Reply::OK) => {
+                cluster.counters.add(Sometimes::WatchHeld);
+                let answer = Answer::Replies(vec![Reply::Integer(value)]);
+                return self.answered(&waiting, &answer, cluster.now());
+            }
+            _ => {
+                cluster.counters.add(Sometimes::WatchAborted);
+                return self.answered(&waiting, &Answer::Stale, cluster.now());
+            }
+        };
+        waiting.reads = matches!(stage, WatchStage::Get { .. });
+        waiting.stage = Some(stage);
+        self.send(waiting, request, cluster)
+    }
+
+    fn send(&mut self, waiting: Waiting, request: Request, cluster: &mut Cluster) -> Stepped {
+        let node = waiting.node;
+        let asked = if waiting.reads {
+            cluster.read(node, request)?
+        } else {
+            cluster.write(node, request)?
+        };
+        self.waiting.insert(asked, waiting);
         // The server may have crashed while it processed this request.
         if cluster.replica(node).is_none() {
             self.stopped(node, cluster)?;
@@ -210,6 +274,9 @@ impl Clients {
         let name = Bytes::from(self.keys[key].name.clone());
         let words = match operation {
             Operation::Get => vec![Bytes::from_static(b"GET"), name],
+            Operation::Increment if self.random.chance(300) => {
+                vec!["EVAL".into(), INCREMENT_SCRIPT.into(), "1".into(), name]
+            }
             Operation::Increment => vec![Bytes::from_static(b"INCR"), name],
             Operation::Set(value) => {
                 vec![Bytes::from_static(b"SET"), name, value.to_string().into()]
@@ -245,8 +312,11 @@ impl Clients {
                 let Some(waiting) = self.waiting.remove(client) else {
                     return Ok(());
                 };
-                if let Answer::Replies(_) = answer {
+                if let Answer::Replies(replies) = answer {
                     count_served(*node, &waiting, cluster);
+                    if waiting.stage.is_some() {
+                        return self.continue_watch(waiting, replies, cluster);
+                    }
                 }
                 self.answered(&waiting, answer, cluster.now())
             }

@@ -50,6 +50,8 @@ sometimes! {
     ReadOnLeader "read answered by a leader",
     ReadOnFollower "read answered by another server",
     WriteOnFollower "write answered by another server than the leader",
+    WatchHeld "transaction executed after WATCH",
+    WatchAborted "transaction aborted after WATCH",
     Decided "changes of a transaction applied",
     DecidedUnasked "changes of a transaction computed without asking a majority first",
     DecidedStale "changes of a transaction not applied, because the region had changed",

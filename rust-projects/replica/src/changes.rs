@@ -88,6 +88,10 @@ impl Replica {
         &mut self,
         decided: Vec<(Client, Changes)>,
     ) -> Result<(), MachineError> {
+        if self.scripts.holds_log() {
+            self.scripts.changes.extend(decided);
+            return Ok(());
+        }
         let (good, stale): (Vec<_>, Vec<_>) = decided
             .into_iter()
             .partition(|(_, changes)| self.leads_in(changes.term));

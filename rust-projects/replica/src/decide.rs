@@ -61,6 +61,8 @@ pub(crate) struct Moment<'a> {
     pub(crate) version: Version,
     pub(crate) now_ms: u64,
     pub(crate) local: &'a LocalState,
+    /// Present only when the leader executes a request before it is in the log.
+    pub(crate) scripts: Option<&'a dyn commands::Scripts>,
 }
 
 impl<'a> Moment<'a> {
@@ -72,7 +74,7 @@ impl<'a> Moment<'a> {
             now_ms: self.now_ms,
             // Use fixed limits, because those of the engines may differ between servers.
             limits: Limits::default(),
-            scripts: None,
+            scripts: self.scripts,
             max_reply_bytes: MAX_REPLY_BYTES,
             local: self.local,
         }
@@ -135,7 +137,7 @@ pub(crate) fn read(
 }
 
 /// Returns the size of all values in a reply, in bytes.
-fn reply_bytes(reply: &Reply) -> usize {
+pub(crate) fn reply_bytes(reply: &Reply) -> usize {
     match reply {
         Reply::Bulk(value) => value.len(),
         Reply::Array(items) => items.iter().map(reply_bytes).sum(),
@@ -241,6 +243,38 @@ fn execute(
         .read_bytes
         .fetch_max(before + reply_bytes(&reply), Ordering::Relaxed);
     Ok(reply)
+}
+
+/// Executes a request from the log if it is WATCH, possibly after SELECT. `add` gets the keys, and returns the reply.
+pub(crate) fn watch(
+    request: &Request,
+    reader: &dyn Reader,
+    moment: Moment<'_>,
+    bounds: Bounds,
+    add: impl FnOnce(&[Bytes], &Context<'_>) -> Reply,
+) -> Option<Decided> {
+    let (last, before) = request.split_last()?;
+    let (name, keys) = last.split_first()?;
+    if !name.eq_ignore_ascii_case(b"WATCH") || moment.version < Version::V0_2 {
+        return None;
+    }
+    let database = match before {
+        [] => Database::default(),
+        [select] => Command::parse(select).ok()?.selected(moment.version)?,
+        _ => return None,
+    };
+    let budget = &Budget::new(bounds.read_by_one_read);
+    let metered = Metered {
+        reader,
+        budget,
+        scanned: None,
+    };
+    let mut replies = vec![Reply::OK; before.len()];
+    replies.push(add(keys, &moment.context(&metered, database)));
+    Some(Decided {
+        replies,
+        read_bytes: budget.read_bytes(),
+    })
 }
 
 fn too_large(verb: &str, max_bytes: usize) -> Reply {

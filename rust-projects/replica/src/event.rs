@@ -44,6 +44,8 @@ pub enum Event {
     /// Changes that clients computed from the state that this leader had applied. They are applied only if the leader's term and the region's epoch
     /// have not changed. The answer is [`Answer::Done`], [`Answer::Stale`], [`Answer::Refused`] or, if leadership has ended, [`Answer::Unknown`].
     Decided(Vec<(Client, Changes)>),
+    /// The result of a job from [`crate::Replica::take_job`].
+    Executed(crate::JobResult),
     /// Asks whether this server is the leader. The answer is [`Answer::Leads`] once the server has applied everything that was committed before, or
     /// [`Answer::Refused`].
     Lead(Client),

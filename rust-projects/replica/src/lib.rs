@@ -37,6 +37,7 @@
 //! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were already applied.
 //! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` is the range of keys that
 //!   they are for.
+//! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows which watched keys have changed.
 //! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
 //! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
@@ -48,6 +49,7 @@ mod changes;
 mod codec;
 mod decide;
 mod event;
+mod job;
 mod machine;
 mod orders;
 mod reads;
@@ -56,6 +58,7 @@ mod region;
 mod registry;
 mod replica;
 mod requests;
+mod scripts;
 mod sessions;
 mod snapshot;
 mod staging;
@@ -63,10 +66,12 @@ mod stopping;
 mod stream;
 mod upgrade;
 mod upkeep;
+mod watches;
 
 pub use changes::{Changes, Lead};
 pub use codec::Malformed;
 pub use event::{Actions, Answer, Client, Event, Now, PeerMessage, Settings};
+pub use job::{Job, JobResult};
 pub use machine::{FORMAT, MAX_TIME_STEP_MS, Machine, MachineError, StateEngine};
 pub use orders::{MAX_PROMOTION_LAG, MembershipError, Order};
 pub use record::{Request, RequestId, origin_of};
@@ -79,3 +84,4 @@ pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
 pub use stopping::Stop;
 pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};
 pub use upgrade::version_byte;
+pub use watches::exec_command;

@@ -28,6 +28,7 @@ use crate::sessions::Sessions;
 use crate::snapshot::Snapshot;
 use crate::stream::StreamError;
 use crate::upgrade::{decode_version, version_byte};
+use crate::watches::KnownWatches;
 
 /// A storage engine that can hold the replicated state. It accepts writes before they are durable, and offers snapshots for readers.
 pub trait StateEngine: Durability + Snapshots {}
@@ -93,6 +94,8 @@ pub(crate) struct Applied {
 pub(crate) struct Effects {
     /// The results of requests that this server's clients sent.
     pub(crate) requests: Vec<Applied>,
+    /// The sequence numbers and encoded replies of this server's requests that the leader has executed.
+    pub(crate) executed: Vec<(u64, Bytes)>,
     /// For each entry with [`Body::Changes`]: its id, and whether the changes were applied.
     pub(crate) decided: Vec<(LogId, bool)>,
     /// Number of bytes that the commands of all requests read.
@@ -125,7 +128,8 @@ pub struct Machine {
     /// The range of keys that this cluster serves, as stored in the engine.
     pub(crate) region: Arc<Region>,
     /// The state of the commands that exists only on this server.
-    pub(crate) local: LocalState,
+    pub(crate) local: Arc<LocalState>,
+    pub(crate) watches: KnownWatches,
     bounds: Bounds,
 }
 
@@ -163,7 +167,8 @@ impl Machine {
             own,
             registry: Arc::new(registry),
             region: Arc::new(region),
-            local,
+            local: Arc::new(local),
+            watches: KnownWatches::default(),
             bounds: Bounds::default(),
         })
     }
@@ -258,6 +263,7 @@ impl Machine {
             self.own.hash = chain(self.own.hash, entry.id, changes);
             overlay.apply(changes);
             self.local.record(changes);
+            self.watches.touch(changes);
             self.own.applied = entry.id;
             applied += 1;
             bytes += changes.iter().map(op_bytes).sum::<usize>();
@@ -315,12 +321,23 @@ impl Machine {
             Body::Request(origin, request) => {
                 if self.own.sessions.admit(&origin) {
                     let is_own = (origin.node, origin.boot) == server;
-                    let (moment, bounds) = (self.moment(), self.bounds);
-                    let decided = decide::apply(&request, reader, moment, bounds, is_own, batch)?;
+                    let decided = self.request(entry.id.index, &request, reader, is_own, batch)?;
                     effects.read_bytes += decided.read_bytes;
                     if is_own {
                         let replies = decided.replies;
                         effects.requests.push(Applied { origin, replies });
+                    }
+                }
+            }
+            Body::Executed(origin, executed) => {
+                if self.own.sessions.admit(&origin) {
+                    batch.extend(executed.batch);
+                    executed
+                        .watches
+                        .iter()
+                        .for_each(|&id| self.watches.remove(id));
+                    if (origin.node, origin.boot) == server {
+                        effects.executed.push((origin.sequence, executed.replies));
                     }
                 }
             }
@@ -333,6 +350,25 @@ impl Machine {
             }
         }
         Ok(())
+    }
+
+    /// Executes the request in the log entry `index`. `is_own` is true if a client of this server waits for the replies.
+    fn request(
+        &mut self,
+        index: Index,
+        request: &Request,
+        reader: &dyn Reader,
+        is_own: bool,
+        batch: &mut Batch,
+    ) -> Result<Decided, MachineError> {
+        let (moment, bounds) = (self.own.moment(&self.local), self.bounds);
+        let watched = decide::watch(request, reader, moment, bounds, |keys, context| {
+            self.watches.add(index, keys, context)
+        });
+        match watched {
+            Some(decided) => Ok(decided),
+            None => decide::apply(request, reader, moment, bounds, is_own, batch),
+        }
     }
 
     fn change(
@@ -359,15 +395,12 @@ impl Machine {
     /// # Errors
     /// Errors of the engine.
     pub(crate) fn read(&self, request: &Request) -> Result<Decided, MachineError> {
-        decide::read(request, self.engine.latest(), self.moment(), self.bounds)
-    }
-
-    fn moment(&self) -> Moment<'_> {
-        Moment {
-            version: self.own.version,
-            now_ms: self.own.time_ms,
-            local: &self.local,
-        }
+        decide::read(
+            request,
+            self.engine.latest(),
+            self.own.moment(&self.local),
+            self.bounds,
+        )
     }
 
     /// Creates a snapshot of the current state, to be sent to another server.
@@ -393,9 +426,18 @@ impl Machine {
 }
 
 impl MachineMetadata {
+    pub(crate) fn moment<'a>(&self, local: &'a LocalState) -> Moment<'a> {
+        Moment {
+            version: self.version,
+            now_ms: self.time_ms,
+            local,
+            scripts: None,
+        }
+    }
+
     /// Advances the time in the replicated state to the leader's clock, but by at most [`MAX_TIME_STEP_MS`]. The time never goes back. The first call
     /// can advance it by any amount.
-    fn pass(&mut self, stamp_ms: u64) {
+    pub(crate) fn pass(&mut self, stamp_ms: u64) {
         let limit = match self.time_ms {
             0 => u64::MAX,
             now => now.saturating_add(MAX_TIME_STEP_MS),

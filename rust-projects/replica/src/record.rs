@@ -9,6 +9,7 @@ use storage::{Batch, KeyRange, Op};
 
 use crate::changes::Changes;
 use crate::codec::{Decoder, Malformed, put_bytes, put_len};
+use crate::job::Executed;
 use crate::region::Epoch;
 use crate::registry::Member;
 use crate::upgrade::{decode_version, version_byte};
@@ -56,6 +57,8 @@ pub(crate) enum Body {
     Announce(NodeId, Member),
     /// Applies changes that a client computed from the leader's state.
     Changes(Changes),
+    /// Applies the result of a client's request that the leader has executed.
+    Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
 }
@@ -66,6 +69,7 @@ const CHECK: u8 = 2;
 const ANNOUNCE: u8 = 3;
 const CHANGES: u8 = 4;
 const UPGRADE: u8 = 5;
+const EXECUTED: u8 = 8;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -92,6 +96,11 @@ impl Record {
                 out.put_u64_le(*node);
                 member.encode(&mut out);
             }
+            Body::Executed(origin, executed) => {
+                out.put_u8(EXECUTED);
+                put_origin(&mut out, origin);
+                put_executed(&mut out, executed);
+            }
             Body::Changes(changes) => {
                 out.put_u8(CHANGES);
                 put_changes(&mut out, changes);
@@ -112,6 +121,7 @@ impl Record {
                 noted: decoder.u64()?,
             },
             ANNOUNCE => Body::Announce(decoder.u64()?, Member::decode(&mut decoder)?),
+            EXECUTED => Body::Executed(origin(&mut decoder)?, executed(&mut decoder)?),
             CHANGES => Body::Changes(changes(&mut decoder)?),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
             _ => return Err(Malformed),
@@ -140,7 +150,7 @@ fn origin(decoder: &mut Decoder) -> Result<RequestId, Malformed> {
 #[must_use]
 pub fn origin_of(command: &Bytes) -> Option<RequestId> {
     match Record::decode(command).ok()?.body {
-        Body::Request(origin, _) => Some(origin),
+        Body::Request(origin, _) | Body::Executed(origin, _) => Some(origin),
         _ => None,
     }
 }
@@ -159,6 +169,23 @@ fn request(decoder: &mut Decoder) -> Result<Request, Malformed> {
     decoder.many(|decoder| decoder.many(Decoder::bytes))
 }
 
+fn put_executed(out: &mut Vec<u8>, executed: &Executed) {
+    put_batch(out, &executed.batch);
+    put_bytes(out, &executed.replies);
+    put_len(out, executed.watches.len());
+    for &id in &executed.watches {
+        out.put_u64_le(id);
+    }
+}
+
+fn executed(decoder: &mut Decoder) -> Result<Executed, Malformed> {
+    Ok(Executed {
+        batch: batch(decoder)?,
+        replies: decoder.bytes()?,
+        watches: decoder.many(Decoder::u64)?,
+    })
+}
+
 fn put_changes(out: &mut Vec<u8>, changes: &Changes) {
     let Epoch {
         version,
@@ -167,8 +194,12 @@ fn put_changes(out: &mut Vec<u8>, changes: &Changes) {
     for number in [changes.term, version, configuration] {
         out.put_u64_le(number);
     }
-    put_len(out, changes.batch.len());
-    for op in changes.batch.ops() {
+    put_batch(out, &changes.batch);
+}
+
+fn put_batch(out: &mut Vec<u8>, batch: &Batch) {
+    put_len(out, batch.len());
+    for op in batch.ops() {
         match op {
             Op::Put { key, value } => {
                 out.put_u8(PUT);
@@ -194,6 +225,11 @@ fn changes(decoder: &mut Decoder) -> Result<Changes, Malformed> {
         version: decoder.u64()?,
         configuration: decoder.u64()?,
     };
+    let batch = batch(decoder)?;
+    Ok(Changes { term, epoch, batch })
+}
+
+fn batch(decoder: &mut Decoder) -> Result<Batch, Malformed> {
     let ops = decoder.many(|decoder| {
         Ok(match decoder.u8()? {
             PUT => Op::Put {
@@ -212,11 +248,7 @@ fn changes(decoder: &mut Decoder) -> Result<Changes, Malformed> {
             _ => return Err(Malformed),
         })
     })?;
-    let mut batch = Batch::new();
-    for op in ops {
-        batch.push(op);
-    }
-    Ok(Changes { term, epoch, batch })
+    Ok(ops.into_iter().collect())
 }
 
 const UNBOUNDED: u8 = 0;

@@ -16,6 +16,7 @@ use crate::orders::Pending;
 use crate::reads::Reads;
 use crate::registry::Registry;
 use crate::requests::Requests;
+use crate::scripts::ScriptQueue;
 use crate::snapshot::Snapshot;
 use crate::staging::ReceivedSnapshot;
 use crate::stopping::Stopping;
@@ -73,6 +74,7 @@ pub struct Replica {
     pub(crate) to_apply: Vec<Entry>,
     pub(crate) requests: Requests,
     pub(crate) reads: Reads,
+    pub(crate) scripts: ScriptQueue,
     pub(crate) decided: Decided,
     pub(crate) upkeep: Maintenance,
     pub(crate) orders: Vec<Pending>,
@@ -137,6 +139,7 @@ impl Replica {
             core: Core::new(settings.raft.clone(), start, now.time, seed),
             requests: Requests::default(),
             reads: Reads::new(boot),
+            scripts: ScriptQueue::default(),
             decided: Decided::default(),
             upkeep: Maintenance::new(applied.index, now.time),
             settings,
@@ -182,6 +185,7 @@ impl Replica {
             }
             Event::Read(client, request) => self.queue_read(client, request),
             Event::Decided(decided) => self.take_decided(decided)?,
+            Event::Executed(result) => self.finish_scripts(result)?,
             Event::Lead(client) => self.confirm_leadership(client),
             Event::Persisted(number) => {
                 self.drive(Input::Persisted(number))?;
@@ -205,6 +209,7 @@ impl Replica {
             Event::Removed => self.was_removed(),
         }
         self.keep_deadlines()?;
+        self.start_scripts()?;
         self.tell_registry();
         Ok(std::mem::take(&mut self.actions))
     }
@@ -252,7 +257,8 @@ impl Replica {
             self.core.deadline(),
             self.requests.deadline(),
             self.reads.deadline(),
-            self.upkeep.deadline(self.is_leader(), applied),
+            self.upkeep
+                .deadline(self.is_leader() && !self.scripts.holds_log(), applied),
             orders,
             self.announce_deadline(),
             self.stopping.as_ref().map(Stopping::deadline),
@@ -359,6 +365,9 @@ impl Replica {
         self.to_apply.drain(..applied);
         for (id, were_applied) in effects.decided {
             self.decided_applied(id, were_applied);
+        }
+        for (sequence, replies) in effects.executed {
+            self.answer_script(sequence, &replies);
         }
         for done in effects.requests {
             let answer = Answer::Replies(done.replies);

@@ -2,7 +2,7 @@
 //!
 //! A leader proposes the requests of its clients. A follower forwards them to the leader. Both try again when the leader changes, or when a request
 //! is not answered in time. So the log may contain a request several times; sessions ensure that it is applied once. The server that received the
-//! request applies it like all others and computes the reply itself, so replies are not sent between servers.
+//! request applies it like all others and computes the reply itself, so replies are not sent between servers. `scripts` is the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,6 +24,13 @@ struct Pending {
     given: Option<(Term, NodeId)>,
     next_try: Time,
     given_up: Time,
+}
+
+/// One attempt to get a request into the log.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Attempt {
+    pub(crate) origin: RequestId,
+    number: u64,
 }
 
 /// Requests of this server's clients that are not applied yet, by sequence number.
@@ -55,6 +62,13 @@ impl Requests {
         for pending in self.pending.values_mut() {
             pending.next_try = now;
         }
+    }
+
+    /// Returns the number of commands in a request; 0 if it is already answered.
+    pub(crate) fn commands(&self, sequence: u64) -> usize {
+        self.pending
+            .get(&sequence)
+            .map_or(0, |pending| pending.request.len())
     }
 
     pub(crate) fn answer(&mut self, sequence: u64, answer: Answer) -> Option<(Client, Answer)> {
@@ -153,7 +167,13 @@ impl Replica {
             pending.next_try = self.now.time + self.settings.retry;
             let request = pending.request.clone();
             if leader == self.core.id() {
-                records.push((sequence, attempt, Body::Request(origin, request)));
+                records.push((
+                    Attempt {
+                        origin,
+                        number: attempt,
+                    },
+                    request,
+                ));
             } else {
                 let message = PeerMessage::Forward {
                     term,
@@ -164,7 +184,7 @@ impl Replica {
                 self.actions.messages.push((leader, message));
             }
         }
-        self.propose_own(records)
+        self.accept(records)
     }
 
     fn origin(&self, sequence: u64) -> RequestId {
@@ -176,21 +196,43 @@ impl Replica {
         }
     }
 
-    fn propose_own(&mut self, records: Vec<(u64, u64, Body)>) -> Result<(), MachineError> {
-        if records.is_empty() {
+    /// Proposes requests that every server executes.
+    pub(crate) fn propose_commands(
+        &mut self,
+        requests: Vec<(Attempt, Request)>,
+    ) -> Result<(), MachineError> {
+        if requests.is_empty() {
             return Ok(());
         }
-        let names: Vec<_> = records
-            .iter()
-            .map(|(sequence, attempt, _)| (*sequence, *attempt))
-            .collect();
-        let bodies = records.into_iter().map(|(_, _, body)| body);
-        if let Err(why) = self.propose_records(bodies.collect())? {
-            for (sequence, attempt) in names {
-                self.not_proposed(self.boot, sequence, attempt, why);
-            }
+        let (attempts, bodies): (Vec<_>, _) = requests
+            .into_iter()
+            .map(|(attempt, request)| (attempt, Body::Request(attempt.origin, request)))
+            .unzip();
+        if let Err(why) = self.propose_records(bodies)? {
+            self.refuse_attempts(attempts, why);
         }
         Ok(())
+    }
+
+    /// Tells the servers that made these attempts that they will never be in the log.
+    pub(crate) fn refuse_attempts(
+        &mut self,
+        attempts: impl IntoIterator<Item = Attempt>,
+        why: Refused,
+    ) {
+        for Attempt { origin, number } in attempts {
+            if origin.node == self.core.id() {
+                self.not_proposed(origin.boot, origin.sequence, number, why);
+                continue;
+            }
+            let message = PeerMessage::NotProposed {
+                boot: origin.boot,
+                sequence: origin.sequence,
+                attempt: number,
+                why,
+            };
+            self.actions.messages.push((origin.node, message));
+        }
     }
 
     /// Proposes a log entry for each element of `bodies`. The entries contain the current time of this server's wall clock.
@@ -226,22 +268,18 @@ impl Replica {
         }
         *seen = (origin.boot, attempt);
         let outside_window = origin.sequence >= origin.oldest.saturating_add(WINDOW);
-        let proposed = if !self.is_leader() || term != self.core.hard_state().term {
-            Err(Refused::NotLeader(self.core.leader()))
-        } else if outside_window || self.is_behind() {
-            Err(Refused::Busy)
-        } else {
-            self.propose_records(vec![Body::Request(origin, request)])?
+        let attempt = Attempt {
+            origin,
+            number: attempt,
         };
-        if let Err(why) = proposed {
-            let message = PeerMessage::NotProposed {
-                boot: origin.boot,
-                sequence: origin.sequence,
-                attempt,
-                why,
-            };
-            self.actions.messages.push((from, message));
-        }
+        let why = if !self.is_leader() || term != self.core.hard_state().term {
+            Refused::NotLeader(self.core.leader())
+        } else if outside_window || self.is_behind() {
+            Refused::Busy
+        } else {
+            return self.accept(vec![(attempt, request)]);
+        };
+        self.refuse_attempts([attempt], why);
         Ok(())
     }
 

@@ -119,7 +119,9 @@ impl Machine {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;
         let region = Region::load(staging.engine().latest())?;
-        self.local = commands::LocalState::load(staging.engine().latest())?;
+        self.local = Arc::new(commands::LocalState::load(staging.engine().latest())?);
+        // The snapshot does not say which keys have changed.
+        self.watches = crate::watches::KnownWatches::default();
         self.engine = staging.switch()?;
         self.own = own;
         self.registry = Arc::new(registry);

@@ -85,7 +85,7 @@ impl Replica {
             self.upkeep.unflushed_bytes = 0;
             self.actions.flush = Some(applied);
         }
-        if !self.is_leader() || self.upkeep.proposed > applied {
+        if !self.is_leader() || self.scripts.holds_log() || self.upkeep.proposed > applied {
             return Ok(());
         }
         if applied >= self.upkeep.last_check + self.settings.check_entries {

@@ -3,6 +3,7 @@
 
 #![allow(clippy::unwrap_used, reason = "tests")]
 
+mod scripts;
 mod support;
 
 use raft::{NodeId, Refused};

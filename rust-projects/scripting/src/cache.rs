@@ -8,11 +8,11 @@
 //! When the scripts from one source exceed [`MAX_BYTES`], all of them are removed. Clients then get the error NOSCRIPT and send their scripts again.
 
 use bytes::Bytes;
+use commands::keyspace::SCRIPT_COLUMN;
 use storage::{Batch, KeyRange, Reader, Result};
 
 use crate::script::Script;
 
-const COLUMN: u8 = b'x';
 const MAX_BYTES: u64 = 8 << 20;
 /// Bytes that each script counts in addition to its text. This limits the number of scripts.
 const OVERHEAD_BYTES: u64 = 1024;
@@ -26,7 +26,11 @@ pub(crate) enum Source {
 }
 
 fn key(source: Source, sha: &[u8]) -> Vec<u8> {
-    [&[COLUMN, source as u8], &sha.to_ascii_lowercase()[..]].concat()
+    [
+        &[SCRIPT_COLUMN, source as u8],
+        &sha.to_ascii_lowercase()[..],
+    ]
+    .concat()
 }
 
 /// Returns the text of the script with the hash `sha`.
@@ -65,5 +69,5 @@ pub(crate) fn add(
 }
 
 pub(crate) fn clear(batch: &mut Batch) {
-    batch.delete_range(KeyRange::prefix(&[COLUMN]));
+    batch.delete_range(KeyRange::prefix(&[SCRIPT_COLUMN]));
 }

@@ -74,6 +74,7 @@ impl<'a> Calls<'a> {
                 Err("ERR Write commands are not allowed from read-only scripts.")
             }
             CommandKind::Read | CommandKind::Write => Ok(command),
+            _ if command.name() == "SELECT" => Ok(command),
             _ => Err("ERR This Redis command is not allowed from script"),
         }
     }
@@ -88,6 +89,7 @@ impl<'a> Calls<'a> {
             self.failure = Some(error);
             Limit::Unreadable
         })?;
+        self.context.database = command.database_after(&context);
         let added = &self.changes.ops()[before..];
         let sizes = added.iter().map(|op| ITEM_BYTES + keyspace::op_bytes(op));
         self.changed_bytes += sizes.sum::<usize>();

@@ -86,9 +86,14 @@ pub fn set(batch: &mut Batch, key: &[u8], payload: &[u8], expires_at_ms: Option<
     }
 }
 
+/// First byte of the engine keys under which the crate `scripting` stores scripts.
+pub const SCRIPT_COLUMN: u8 = b'x';
+
 /// Returns whether `engine_key` belongs to the format of this module.
 pub fn owns(engine_key: &[u8]) -> bool {
-    Database::split(engine_key).is_some() || engine_key == NEXT_ID_KEY
+    Database::split(engine_key).is_some()
+        || engine_key == NEXT_ID_KEY
+        || engine_key.first() == Some(&SCRIPT_COLUMN)
 }
 
 /// Removes the keys of the databases 1 to 15, and all chunks.

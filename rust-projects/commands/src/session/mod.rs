@@ -59,7 +59,7 @@ impl Decision {
 pub enum Admitted<'a> {
     /// Send the reply.
     Reply(Reply),
-    /// Remove the client's watched keys, if the server supports WATCH, then send the reply.
+    /// Remove the client's watched keys, then send the reply.
     Unwatch(Reply),
     /// Send the reply, then close the connection.
     Close(Reply),
@@ -100,8 +100,8 @@ pub trait ServerInfo {
     /// Returns the server's version, which HELLO reports.
     fn version(&self) -> &'static str;
 
-    /// Returns true if commands are executed through a replicated log. Such a server has READONLY but no WATCH, because it does not know which keys
-    /// have changed. Its transactions contain only commands over the data.
+    /// Returns true if commands are executed through a replicated log. Such a server has READONLY, and its transactions contain only commands
+    /// over the data.
     fn is_replicated(&self) -> bool {
         false
     }
@@ -251,6 +251,9 @@ impl Session {
             "QUIT" => Admitted::Close(Reply::OK),
             "RESET" => self.reset(),
             "UNWATCH" => Admitted::Unwatch(Reply::OK),
+            "WATCH" if self.transaction.is_some() => {
+                Admitted::Reply(Reply::error("ERR WATCH inside MULTI is not allowed"))
+            }
             "WATCH" => Admitted::Execute(command),
             _ => Admitted::Reply(self.decide_connection(&command, host)),
         }
@@ -271,7 +274,8 @@ impl Session {
             }
             Admitted::Close(reply) => return Ok(Decision::Close(reply)),
             Admitted::Execute(command) if command.name() == "WATCH" => {
-                self.watch(&args[1..], env)?
+                self.watches
+                    .add_all(env.watches, &env.context, &args[1..])?
             }
             Admitted::Execute(command) => {
                 let before = env.batch.len();
@@ -300,11 +304,6 @@ impl Session {
         let name = command.name();
         if host.requires_password() && !self.is_authenticated && !is_open(name) {
             return Err(Reply::error("NOAUTH Authentication required."));
-        }
-        if host.is_replicated() && matches!(name, "WATCH" | "UNWATCH") {
-            return Err(Reply::error(format!(
-                "ERR {name} is not supported by a replicated store"
-            )));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
         // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0.

@@ -7,11 +7,8 @@ use wire::Reply;
 use super::{Admitted, Session, SessionContext};
 use crate::error::{Outcome, Stop, settle};
 use crate::items::Items;
-use crate::watch::watched_bytes;
 use crate::{Command, CommandKind, Context, Overlay, Result, keyspace};
 
-/// Maximum memory for the watched keys of a connection, in bytes.
-const MAX_WATCHED_BYTES: usize = 8 << 20;
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 64;
 
@@ -109,22 +106,6 @@ impl Session {
         Admitted::Unwatch(Reply::error(format!(
             "EXECABORT Transaction discarded because of: {reason}"
         )))
-    }
-
-    pub(super) fn watch(&mut self, keys: &[Bytes], env: &mut SessionContext<'_>) -> Result<Reply> {
-        if self.transaction.is_some() {
-            return Ok(Reply::error("ERR WATCH inside MULTI is not allowed"));
-        }
-        let bytes: usize = keys.iter().map(|key| watched_bytes(key)).sum();
-        if self.watches.bytes() + bytes > MAX_WATCHED_BYTES {
-            return Ok(Reply::error(format!(
-                "ERR the watched keys take more than {MAX_WATCHED_BYTES} bytes"
-            )));
-        }
-        for key in keys {
-            self.watches.add(env.watches, &env.context, key)?;
-        }
-        Ok(Reply::OK)
     }
 
     /// Executes the requests of a transaction, unless a watched key has changed.

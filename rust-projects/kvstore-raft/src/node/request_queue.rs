@@ -128,6 +128,8 @@ pub(crate) enum NodeRequest {
     Lead(ResponseSender),
     /// Changes that were computed from the applied state of this node.
     Decided(Changes, ResponseSender),
+    /// The results of the thread that executes scripts.
+    Executed(replica::JobResult),
     /// A peer's message.
     Peer(NodeId, PeerMessage),
     /// A snapshot that a peer has sent completely.

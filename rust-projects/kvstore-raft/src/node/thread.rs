@@ -10,14 +10,14 @@
 //! module never reads Raft's state to make a decision.
 
 use std::collections::HashMap;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use raft::{Index, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
-    Actions, Answer, Client, Event, MachineError, Now, PeerMessage, Replica, StateEngine, Stop,
+    Actions, Answer, Client, Event, Job, MachineError, Now, PeerMessage, Replica, StateEngine, Stop,
 };
 
 use super::cluster_state::{Leadership, Shared};
@@ -69,6 +69,8 @@ pub(crate) struct Node {
     incoming: RequestReceiver,
     clients: HashMap<Client, Waiting>,
     last_client: Client,
+    /// The queue of the thread that executes scripts; `None` until the node runs.
+    jobs: Option<mpsc::Sender<Job>>,
     started: Instant,
     observer: Observer,
     /// The term, the leader and the region that this thread has last published to the services.
@@ -77,6 +79,20 @@ pub(crate) struct Node {
     actions: Vec<Actions>,
     /// The reason why the replica asked the node to stop; `None` while the node runs.
     stop: Option<Stop>,
+}
+
+/// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
+fn spawn_script_thread(inbox: NodeHandle) -> std::io::Result<mpsc::Sender<Job>> {
+    let (sender, jobs) = mpsc::channel::<Job>();
+    std::thread::Builder::new()
+        .name("scripts".into())
+        .spawn(move || {
+            let interpreter = scripting::Interpreter::new(scripting::system_clock);
+            for job in jobs {
+                inbox.send(NodeRequest::Executed(job.run(&interpreter)));
+            }
+        })?;
+    Ok(sender)
 }
 
 impl Node {
@@ -101,6 +117,7 @@ impl Node {
             incoming,
             clients: HashMap::new(),
             last_client: 0,
+            jobs: None,
             started,
             standing: Leadership::default(),
             actions: Vec::new(),
@@ -114,7 +131,8 @@ impl Node {
     }
 
     /// Runs the node on a thread of its own until it is stopped or fails.
-    pub(crate) fn spawn(self) -> std::io::Result<JoinHandle<Result<Stop, NodeError>>> {
+    pub(crate) fn spawn(mut self) -> std::io::Result<JoinHandle<Result<Stop, NodeError>>> {
+        self.jobs = Some(spawn_script_thread(self.inbox.clone())?);
         std::thread::Builder::new()
             .name("node".into())
             .spawn(|| self.run())
@@ -191,6 +209,7 @@ impl Node {
                 NodeRequest::Status(answer) => drop(answer.send(self.status())),
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
+                NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
             }
@@ -225,6 +244,10 @@ impl Node {
     fn step(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
         let mut actions = self.replica.step(now, event)?;
+        if let (Some(job), Some(jobs)) = (self.replica.take_job(), &self.jobs) {
+            jobs.send(job)
+                .expect("the script thread runs as long as the node");
+        }
         let mut turned_away = Vec::new();
         for (to, message) in actions.messages.drain(..) {
             turned_away.extend(self.send(to, message).map(|why| (to, why)));

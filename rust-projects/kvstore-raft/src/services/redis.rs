@@ -35,6 +35,8 @@ const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// Maximum memory of a transaction. The whole transaction is one log entry, which every node receives in one message and executes without
 /// interruption.
 const MAX_TRANSACTION_BYTES: usize = 32 << 20;
+/// Maximum number of WATCH commands before one transaction.
+const MAX_WATCHES: usize = 4096;
 
 /// Accepts and serves Redis clients.
 pub(crate) async fn serve(
@@ -83,6 +85,8 @@ struct ClientHandler {
     steps: VecDeque<(Option<Protocol>, Step)>,
     /// The database in which all of `steps` start.
     database: Database,
+    /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction must be aborted.
+    watches: Option<Vec<raft::Index>>,
     /// Says whether the connection stays open after the last step.
     next: Next,
 }
@@ -91,6 +95,10 @@ struct ClientHandler {
 enum Step {
     /// A reply that needs no access to the store.
     Reply(Reply),
+    /// The command WATCH.
+    Watch(Vec<Bytes>),
+    /// The reply to a command that ends all watches.
+    Unwatch(Reply),
     /// A transaction. Its replies are one array.
     Transaction(Request, Consistency),
     /// Consecutive commands that all write, or all read.
@@ -101,7 +109,8 @@ impl Step {
     /// Returns the approximate memory of the step in bytes.
     fn memory_bytes(&self) -> usize {
         match self {
-            Self::Reply(reply) => reply.memory_bytes(),
+            Self::Reply(reply) | Self::Unwatch(reply) => reply.memory_bytes(),
+            Self::Watch(command) => size(command),
             Self::Transaction(commands, _) => request_queue::size(commands),
             Self::Group(group) => group.bytes,
         }
@@ -128,6 +137,11 @@ impl Handler for ClientHandler {
         while let Some((protocol, step)) = self.steps.pop_front() {
             match step {
                 Step::Reply(reply) => encode(&reply, protocol, replies),
+                Step::Watch(command) => encode(&self.watch(command).await, protocol, replies),
+                Step::Unwatch(reply) => {
+                    self.watches = Some(Vec::new());
+                    encode(&reply, protocol, replies);
+                }
                 Step::Transaction(commands, kind) => {
                     let reply = self.execute_transaction(commands, kind).await;
                     encode(&reply, protocol, replies);
@@ -161,6 +175,7 @@ impl ClientHandler {
             inbox,
             steps: VecDeque::new(),
             database: Database::default(),
+            watches: Some(Vec::new()),
             next: Next::Read,
         }
     }
@@ -195,19 +210,20 @@ impl ClientHandler {
                 .admit(&request.args, &self.host, MAX_TRANSACTION_BYTES);
             self.client.record_command(&self.session, &request.args);
             let step = match admitted {
-                Admitted::Reply(reply) | Admitted::Unwatch(reply) => Some(Step::Reply(reply)),
+                Admitted::Reply(reply) => Some(Step::Reply(reply)),
+                Admitted::Unwatch(reply) => Some(Step::Unwatch(reply)),
                 Admitted::Close(reply) => {
                     let last = (self.session.reply_protocol(), Step::Reply(reply));
                     self.steps.push_back(last);
                     return Next::Close;
                 }
+                Admitted::Execute(command) if command.name() == "WATCH" => {
+                    Some(Step::Watch(request.args))
+                }
                 Admitted::Execute(command) => {
                     let writes = command.is_write();
                     self.add(request.args, writes);
                     None
-                }
-                Admitted::Exec(commands) if commands.is_empty() => {
-                    Some(Step::Reply(Reply::Array(Vec::new())))
                 }
                 Admitted::Exec(commands) => {
                     let is_write = |args: &Vec<Bytes>| {
@@ -303,15 +319,52 @@ impl ClientHandler {
         }
     }
 
-    async fn execute_transaction(&mut self, commands: Request, kind: Consistency) -> Reply {
+    async fn watch(&mut self, command: Vec<Bytes>) -> Reply {
+        let before = self.watches.take();
+        if before.as_ref().is_some_and(|ids| ids.len() >= MAX_WATCHES) {
+            return Reply::error(format!(
+                "ERR more than {MAX_WATCHES} WATCH commands for one transaction: pass several keys to each"
+            ));
+        }
+        match self
+            .ask_in_database(vec![command], Consistency::Write)
+            .await
+        {
+            Answer::Replies(mut replies) => match replies.swap_remove(0) {
+                Reply::Integer(id) => {
+                    self.watches = before.map(|ids| [ids, vec![id.cast_unsigned()]].concat());
+                    Reply::OK
+                }
+                error => error,
+            },
+            other => refusal(&other),
+        }
+    }
+
+    async fn execute_transaction(&mut self, mut commands: Request, mut kind: Consistency) -> Reply {
+        let Some(watches) = self.watches.replace(Vec::new()) else {
+            return Reply::NullArray;
+        };
+        if !watches.is_empty() {
+            commands.push(replica::exec_command(&watches));
+            kind = Consistency::Write;
+        } else if commands.is_empty() {
+            return Reply::Array(Vec::new());
+        }
         let count = commands.len();
         let selected = last_selected(&commands);
         match self.ask_in_database(commands, kind).await {
             Answer::Replies(replies) if replies.len() < count => {
                 Reply::error("ERR this transaction reads too much: read fewer keys at a time")
             }
-            Answer::Replies(replies) => {
-                if let Some(database) = selected {
+            Answer::Replies(mut replies) => {
+                match replies.pop_if(|_| !watches.is_empty()) {
+                    Some(Reply::Null) => return Reply::NullArray,
+                    Some(error @ Reply::Error(_)) => return error,
+                    _ => {}
+                }
+                // If the leader has refused the whole transaction, SELECT has an error reply too.
+                if let Some(database) = selected.filter(|_| replies.contains(&Reply::OK)) {
                     self.session.select(database);
                 }
                 Reply::Array(replies)

@@ -1,0 +1,237 @@
+//! Requests that only the leader executes: those with scripts, and transactions after WATCH. Here, both are called *scripts*.
+//!
+//! A script can give a different result on each server, and it can take longer than an election timeout. So the leader executes it on another thread,
+//! and the log contains only its changes and its replies.
+//!
+//! ```text
+//!   Open ---- a script waits ----> Draining ---- whole log applied ----> Running(last entry)
+//!    ^                             other writes wait                     other writes wait; the caller runs a Job with the waiting scripts
+//!    '---- propose the results, then the other writes <---- Event::Executed ----'
+//! ```
+//!
+//! The results are proposed only if the log still ends with the same entry. By Raft's log matching property, every server then applies them to exactly
+//! the state from which they were computed. If the log has grown, for example by a membership change, the scripts run again.
+//!
+//! Scripts never conflict with each other or with other writes, and one round of replication serves all that wait. Reads do not wait.
+
+use std::collections::VecDeque;
+
+use bytes::{Bytes, BytesMut};
+use commands::{Command, CommandKind, Version};
+use raft::{Input, LogId, Refused, Term, Time};
+use wire::{Reply, ReplyLimits, ReplyParser};
+
+use crate::changes::Changes;
+use crate::event::{Answer, Client};
+use crate::job::{Job, JobResult};
+use crate::machine::MachineError;
+use crate::record::{Body, Record, Request};
+use crate::replica::Replica;
+use crate::requests::Attempt;
+use crate::watches;
+
+/// Maximum number of scripts in one job.
+const MAX_JOB_REQUESTS: usize = 1024;
+/// Memory of the waiting scripts, and separately of the waiting writes, at which further ones are refused.
+const MAX_QUEUE_BYTES: usize = 64 << 20;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+enum Phase {
+    #[default]
+    Open,
+    Draining,
+    Running(LogId),
+}
+
+/// The requests that wait on the leader because of scripts.
+#[derive(Debug, Default)]
+pub(crate) struct ScriptQueue {
+    phase: Phase,
+    /// The term in which the requests were accepted.
+    term: Term,
+    waiting: Queue,
+    writes: Queue,
+    /// Changes of TiKV clients. The caller limits their number.
+    pub(crate) changes: Vec<(Client, Changes)>,
+    job: Option<Job>,
+}
+
+impl ScriptQueue {
+    /// Returns true while the leader should not add entries to its log.
+    pub(crate) fn holds_log(&self) -> bool {
+        self.phase != Phase::Open
+    }
+}
+
+/// Requests in the order of their arrival, each with the time of its arrival.
+#[derive(Debug, Default)]
+struct Queue {
+    items: VecDeque<(Time, Attempt, Request)>,
+    bytes: usize,
+}
+
+impl Queue {
+    /// Removes up to `count` requests from the front.
+    fn take(&mut self, count: usize) -> Vec<(Attempt, Request)> {
+        let taken = self.items.drain(..count.min(self.items.len()));
+        let taken: Vec<_> = taken
+            .map(|(_, attempt, request)| (attempt, request))
+            .collect();
+        self.bytes -= taken
+            .iter()
+            .map(|(_, request)| memory_bytes(request))
+            .sum::<usize>();
+        taken
+    }
+}
+
+fn memory_bytes(request: &Request) -> usize {
+    const OVERHEAD_BYTES: usize = 64;
+    let arguments = request.iter().flatten();
+    arguments.fold(OVERHEAD_BYTES, |sum, argument| {
+        sum + OVERHEAD_BYTES + argument.len()
+    })
+}
+
+fn needs_leader(request: &Request) -> bool {
+    let is_script = |args: &Vec<Bytes>| {
+        Command::parse(args).is_ok_and(|command| command.flow() == CommandKind::Script)
+    };
+    request.iter().any(is_script) || watches::ids(request).is_some()
+}
+
+impl Replica {
+    /// Returns scripts that the caller must execute with [`Job::run`], preferably on another thread. Call it after each step. The leader proposes no
+    /// writes until it gets the result in [`crate::Event::Executed`].
+    pub fn take_job(&mut self) -> Option<Job> {
+        self.scripts.job.take()
+    }
+
+    /// Proposes requests on the leader, except for those that must wait.
+    pub(crate) fn accept(
+        &mut self,
+        mut requests: Vec<(Attempt, Request)>,
+    ) -> Result<(), MachineError> {
+        self.drop_former_term()?;
+        let holds_log = self.scripts.holds_log();
+        for (attempt, request) in
+            requests.extract_if(.., |(_, request)| holds_log || needs_leader(request))
+        {
+            let queue = match needs_leader(&request) {
+                true => &mut self.scripts.waiting,
+                false => &mut self.scripts.writes,
+            };
+            if queue.bytes >= MAX_QUEUE_BYTES {
+                self.refuse_attempts([attempt], Refused::Busy);
+                continue;
+            }
+            queue.bytes += memory_bytes(&request);
+            queue.items.push_back((self.now.time, attempt, request));
+        }
+        self.propose_commands(requests)
+    }
+
+    /// Refuses all waiting requests if the leadership in which they were accepted has ended. Their servers then send them to the next leader.
+    fn drop_former_term(&mut self) -> Result<(), MachineError> {
+        if self.leads_in(self.scripts.term) {
+            return Ok(());
+        }
+        let former = std::mem::take(&mut self.scripts);
+        self.scripts.term = self.core.hard_state().term;
+        for (_, attempt, _) in former.waiting.items.into_iter().chain(former.writes.items) {
+            self.refuse_attempts([attempt], Refused::NotLeader(self.core.leader()));
+        }
+        self.take_decided(former.changes)
+    }
+
+    /// Creates a job for the waiting scripts once the whole log is applied. Must be the last part of a step, so that other entries can be proposed
+    /// between two jobs.
+    pub(crate) fn start_scripts(&mut self) -> Result<(), MachineError> {
+        if self.scripts.waiting.items.is_empty() {
+            return Ok(());
+        }
+        self.drop_former_term()?;
+        if self.scripts.waiting.items.is_empty() || matches!(self.scripts.phase, Phase::Running(_))
+        {
+            return Ok(());
+        }
+        self.scripts.phase = Phase::Draining;
+        if self.machine.applied() != self.core.last() {
+            return Ok(());
+        }
+        if self.machine.version() < Version::V0_2 {
+            // Every server replies to the scripts with an error. There are no watches yet.
+            let requests = self.scripts.waiting.take(usize::MAX);
+            self.propose_commands(requests)?;
+            return self.open_log();
+        }
+        let waiting = self.scripts.waiting.items.iter().take(MAX_JOB_REQUESTS);
+        let requests = waiting.map(|(_, attempt, request)| (attempt.origin, request));
+        self.scripts.job = Some(Job::new(&self.machine, self.now.wall_ms, requests)?);
+        self.scripts.phase = Phase::Running(self.core.last());
+        Ok(())
+    }
+
+    /// Proposes the results of a job if they are still valid, and then the writes that have waited.
+    pub(crate) fn finish_scripts(&mut self, result: JobResult) -> Result<(), MachineError> {
+        self.drop_former_term()?;
+        if self.scripts.phase != Phase::Running(result.base) {
+            return Ok(());
+        }
+        if self.core.last() == result.base {
+            self.propose_results(result)?;
+        }
+        // Behind slow scripts, do not execute requests whose clients are about to give up.
+        let too_old = self.now.time.saturating_sub(self.settings.give_up / 2);
+        let count = self
+            .scripts
+            .waiting
+            .items
+            .partition_point(|(arrived, ..)| *arrived < too_old);
+        for (attempt, _) in self.scripts.waiting.take(count) {
+            self.refuse_attempts([attempt], Refused::Busy);
+        }
+        self.open_log()
+    }
+
+    fn propose_results(&mut self, result: JobResult) -> Result<(), MachineError> {
+        let done = self.scripts.waiting.take(result.executed.len());
+        let stamp_ms = result.stamp_ms;
+        let entries =
+            done.into_iter()
+                .zip(result.executed)
+                .filter_map(|((attempt, _), executed)| {
+                    let body = Body::Executed(attempt.origin, executed?);
+                    Some((attempt, Record { stamp_ms, body }.encode()))
+                });
+        let (attempts, entries): (Vec<_>, _) = entries.unzip();
+        if let Err(why) = self.propose(Input::Propose(entries))? {
+            self.refuse_attempts(attempts, why);
+        }
+        Ok(())
+    }
+
+    fn open_log(&mut self) -> Result<(), MachineError> {
+        self.scripts.phase = Phase::Open;
+        let writes = self.scripts.writes.take(usize::MAX);
+        self.propose_commands(writes)?;
+        let changes = std::mem::take(&mut self.scripts.changes);
+        self.take_decided(changes)
+    }
+
+    /// Answers this server's request number `sequence` with the replies from the leader: see [`crate::job::Executed::replies`].
+    pub(crate) fn answer_script(&mut self, sequence: u64, replies: &[u8]) {
+        let limits = ReplyLimits {
+            max_line_bytes: replies.len(),
+            ..ReplyLimits::default()
+        };
+        let answer = match ReplyParser::new(limits).parse(&mut BytesMut::from(replies)) {
+            Ok(Some(Reply::Array(replies))) => Answer::Replies(replies),
+            Ok(Some(reply)) => Answer::Replies(vec![reply; self.requests.commands(sequence)]),
+            Ok(None) | Err(_) => Answer::Unknown,
+        };
+        self.actions
+            .answers
+            .extend(self.requests.answer(sequence, answer));
+    }
+}
