@@ -83,7 +83,7 @@ pub enum ProtocolError {
     /// The quotes of an inline command do not match.
     #[error("Protocol error: unbalanced quotes in request")]
     UnbalancedQuotes,
-    /// An inline command is `POST` or `Host:`, so the client speaks HTTP. A web page can make a browser send commands in the body of an HTTP request
+    /// An inline command is the beginning of HTTP, TLS or STUN. A web page can make a browser send commands in the body of an HTTP request
     /// (cross-protocol scripting). Redis closes the connection without a reply.
     #[error("Protocol error: this is HTTP, not RESP")]
     Http,
@@ -364,11 +364,15 @@ impl RequestParser {
         if line.ends_with(b"\r") {
             line.truncate(line.len() - 1);
         }
+        // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of TLS.
+        if matches!(line[..], [0, 1 | 3, ..] | [22, 3, ..]) {
+            return Err(ProtocolError::Http);
+        }
         inline::split(&line, &mut self.args).map_err(|_| ProtocolError::UnbalancedQuotes)?;
         if self.args.len() > self.limits.max_args {
             return Err(ProtocolError::InvalidMultibulkLength);
         }
-        if self.args.first().is_some_and(|word| is_http(word)) {
+        if is_http(&self.args) {
             return Err(ProtocolError::Http);
         }
         self.request_bytes = line_len;
@@ -405,9 +409,15 @@ impl RequestParser {
     }
 }
 
-/// Returns true if `word` starts an HTTP request, which no Redis client sends.
-fn is_http(word: &[u8]) -> bool {
-    word.eq_ignore_ascii_case(b"POST") || word.eq_ignore_ascii_case(b"Host:")
+/// Returns true if the words of a line belong to an HTTP request. No Redis client sends such a line.
+fn is_http(words: &[Bytes]) -> bool {
+    match words {
+        [_method, path, version] if path.starts_with(b"/") && version.starts_with(b"HTTP/1.") => {
+            true
+        }
+        [first, ..] => first.eq_ignore_ascii_case(b"POST") || first.eq_ignore_ascii_case(b"Host:"),
+        [] => false,
+    }
 }
 
 enum Progress {

@@ -368,9 +368,11 @@ fn an_http_request_is_refused_before_commands_in_its_body() {
     for (head, before) in [
         ("POST / HTTP/1.1\r\n", 0),
         ("post / HTTP/1.1\r\nHost: localhost\r\n", 0),
-        // The first words could be a command, but browsers send the `Host` header next.
-        ("GET / HTTP/1.1\r\nHost: localhost\r\n", 1),
-        ("PUT / HTTP/1.1\r\nhost: localhost\r\nAccept: */*\r\n", 1),
+        ("SET /key HTTP/1.1\r\n", 0),
+        ("GET /\r\nhost: localhost\r\n", 1),
+        // The first bytes of TLS and of STUN.
+        ("\x16\x03\x01", 0),
+        ("\0\x03\0", 0),
     ] {
         let mut parser = RequestParser::default();
         let mut buf = BytesMut::from(format!("{head}{body}").as_bytes());
