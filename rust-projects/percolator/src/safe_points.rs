@@ -27,6 +27,10 @@ use bytes::{Buf, BufMut};
 
 use crate::{Refusal, Timestamp};
 
+/// Limits on the services. Every read decodes all of them.
+const MAX_SERVICES: usize = 128;
+const MAX_NAME_BYTES: usize = 256;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Hold {
     safe_point: Timestamp,
@@ -41,6 +45,9 @@ pub struct SafePoints {
 }
 
 impl SafePoints {
+    /// Longest time to live of a service, in milliseconds: 30 days. A forgotten service must not stop garbage collection for ever.
+    pub const MAX_TTL_MS: u64 = 30 * 24 * 60 * 60 * 1000;
+
     /// Creates a safe point at the lowest timestamp: garbage collection may remove nothing yet.
     #[must_use]
     pub fn new() -> Self {
@@ -55,11 +62,41 @@ impl SafePoints {
 
     /// Moves the safe point up to `wanted`, or as far as the services that are live at the time `now_ms` allow. Returns the new safe point.
     pub fn advance(&mut self, wanted: Timestamp, now_ms: u64) -> Timestamp {
-        self.services.retain(|_, hold| hold.expires_at_ms > now_ms);
+        self.expire(now_ms);
         let held = self.services.values().map(|hold| hold.safe_point).min();
         let allowed = held.map_or(wanted, |held| held.min(wanted));
         self.safe_point = self.safe_point.max(allowed);
         self.safe_point
+    }
+
+    /// Removes expired services. Also shortens the unlimited times to live that release 0.1 has stored.
+    fn expire(&mut self, now_ms: u64) {
+        self.services.retain(|_, hold| {
+            hold.expires_at_ms = hold
+                .expires_at_ms
+                .min(now_ms.saturating_add(Self::MAX_TTL_MS));
+            hold.expires_at_ms > now_ms
+        });
+    }
+
+    /// Removes expired services, and checks that `service` may call [`Self::hold`].
+    ///
+    /// # Errors
+    /// A message for the client: the name is empty or too long, or there are too many services.
+    pub fn admit(&mut self, service: &str, now_ms: u64) -> Result<(), String> {
+        self.expire(now_ms);
+        if !(1..=MAX_NAME_BYTES).contains(&service.len()) {
+            return Err(format!(
+                "the service id has {} bytes: use 1 to {MAX_NAME_BYTES} bytes",
+                service.len()
+            ));
+        }
+        if self.services.len() >= MAX_SERVICES && !self.services.contains_key(service) {
+            return Err(format!(
+                "{MAX_SERVICES} services already have a safe point: remove one by setting its TTL to 0"
+            ));
+        }
+        Ok(())
     }
 
     /// Keeps all versions that reads at or above `wanted` need, on behalf of a service such as a backup. The service must repeat the call within
@@ -81,7 +118,7 @@ impl SafePoints {
         self.check(wanted)?;
         let hold = Hold {
             safe_point: wanted,
-            expires_at_ms: now_ms.saturating_add(ttl_ms),
+            expires_at_ms: now_ms.saturating_add(ttl_ms.min(Self::MAX_TTL_MS)),
         };
         self.services.insert(service.to_owned(), hold);
         Ok(())
@@ -221,5 +258,21 @@ mod tests {
             "the earlier hold stays in force"
         );
         assert_eq!(points.hold("late", at(30), 1000, 40), Ok(()));
+    }
+
+    #[test]
+    fn name_number_and_lifetime_of_services_are_limited() {
+        let mut points = SafePoints::new();
+        points.admit("", 0).unwrap_err();
+        points
+            .admit(&"x".repeat(MAX_NAME_BYTES + 1), 0)
+            .unwrap_err();
+        for service in (0..MAX_SERVICES).map(|number| number.to_string()) {
+            points.admit(&service, 0).unwrap();
+            points.hold(&service, at(5), u64::MAX, 0).unwrap();
+        }
+        points.admit("0", 1).unwrap();
+        points.admit("new", 1).unwrap_err();
+        points.admit("new", SafePoints::MAX_TTL_MS).unwrap();
     }
 }

@@ -137,7 +137,7 @@ pub(crate) enum Verb {
         #[arg(long)]
         data_dir: PathBuf,
         /// Name of the new cluster [default: the name in the backup]
-        #[arg(long)]
+        #[arg(long, value_parser = kvstore_raft::cluster_name)]
         cluster: Option<String>,
     },
     /// Continue with a single node after the majority was lost permanently

@@ -304,15 +304,24 @@ impl Pd for PlacementService {
         if let Some(mut leader) = self.leader_of(&mut request.header).await? {
             return leader.update_service_gc_safe_point(request).await;
         }
-        let service = String::from_utf8_lossy(&request.service_id).into_owned();
+        let service = String::from_utf8(request.service_id.to_vec())
+            .map_err(|_| Status::invalid_argument("the service id must be UTF-8"))?;
+        request.ttl = request
+            .ttl
+            .min((SafePoints::MAX_TTL_MS / 1000).cast_signed());
         let ttl_ms = u64::try_from(request.ttl).unwrap_or(0).saturating_mul(1000);
         let (wanted, now_ms) = (Timestamp(request.safe_point), now_ms());
         let change = move |points: &mut SafePoints| {
+            if ttl_ms > 0 {
+                points
+                    .admit(&service, now_ms)
+                    .map_err(Status::invalid_argument)?;
+            }
             // An error means that `wanted` is below the safe point. The client sees this from the returned minimum.
             let _ = points.hold(&service, wanted, ttl_ms, now_ms);
-            points.lowest(now_ms)
+            Ok::<_, Status>(points.lowest(now_ms))
         };
-        let lowest = self.store.change_safe_points(change).await?;
+        let lowest = self.store.change_safe_points(change).await??;
         Ok(Response::new(pb::UpdateServiceGcSafePointResponse {
             header: Some(self.header()),
             service_id: request.service_id,
