@@ -1,13 +1,27 @@
 //! A cluster on this machine for development. Each node is a separate process, so that the user can kill one.
 
-use std::io::{self, Write};
+use std::io::{self, PipeWriter, Write};
 use std::net::{Ipv4Addr, SocketAddr};
-use std::path::PathBuf;
+use std::os::unix::fs::DirBuilderExt;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
-use tokio::process::{Child, Command};
+use rustix::process::{Pid, Signal, kill_process};
+use storage::file::{FileSystem, RealFs};
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::net::{TcpSocket, TcpStream};
+use tokio::process::{Child, ChildStderr, Command};
+use tokio::task::JoinSet;
 
 use crate::Api;
+use crate::base::token::random;
+use crate::data_dir::identity::Identity;
+
+/// The port on which TiKV clients expect the placement driver.
+const DEFAULT_PEER_PORT: u16 = 2379;
+/// Pause between two attempts to connect to a node that is starting.
+const PAUSE: Duration = Duration::from_millis(10);
 
 /// The options of `kvs-node dev`.
 #[derive(Debug, clap::Args)]
@@ -18,176 +32,325 @@ pub struct Dev {
     /// Directory for the data; each node gets a subdirectory
     #[arg(long, value_name = "DIR", default_value = "kvs-dev")]
     data_dir: PathBuf,
-    /// Client port of the first node; the other nodes use the next ports
+    /// Keep the data in a temporary directory, and delete it when the cluster stops
+    #[arg(long, conflicts_with = "data_dir")]
+    ephemeral: bool,
+    /// Client port of the first node; the other nodes use the next ports. 0 chooses free ports
     #[arg(long, default_value_t = 4000)]
     port: u16,
-    /// Port of the first node for other nodes and TiKV clients; the other nodes use the next ports
-    #[arg(long, value_name = "PORT", default_value_t = 2379)]
-    peer_port: u16,
-    /// Port of the first node for metrics and health checks, such as 9400; the other nodes use the next ports [default: no metrics]
+    /// Port of the first node for other nodes and TiKV clients; the other nodes use the next ports [default: 2379; 0 with --port 0]
+    #[arg(long, value_name = "PORT")]
+    peer_port: Option<u16>,
+    /// Port of the first node for metrics and health checks, such as 9400 or 0; the other nodes use the next ports [default: no metrics]
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
     /// TiKV API version of a new cluster; cannot be changed later
     #[arg(long, value_enum, value_name = "VERSION", default_value_t = Api::V2)]
     api_version: Api,
+    /// Print the addresses as one line of JSON, as soon as all nodes accept connections
+    #[arg(long)]
+    json: bool,
 }
 
-impl Dev {
-    fn addr(first: u16, index: u16) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, first + index).into()
-    }
-
-    /// Returns the arguments of `kvs-node run` for one node. `index` counts the nodes from 0.
-    fn arguments(&self, index: u16, log_level: &str) -> Vec<String> {
-        let id = index + 1;
-        let mut arguments = vec![
-            "run".to_owned(),
-            format!("--id={id}"),
-            "--cluster=dev".to_owned(),
-            format!(
-                "--data-dir={}",
-                self.data_dir.join(format!("node-{id}")).display()
-            ),
-            format!("--addr={}", Self::addr(self.port, index)),
-            format!("--peer-addr={}", Self::addr(self.peer_port, index)),
-            format!("--api-version={}", self.api_version.name()),
-            format!("--log-level={log_level}"),
-        ];
-        let metrics = self.metrics_port.map(|port| Self::addr(port, index));
-        arguments.extend(metrics.map(|addr| format!("--metrics-addr={addr}")));
-        let peers = (0..self.nodes).filter(|&peer| peer != index);
-        arguments.extend(
-            peers.map(|peer| format!("--peer={}={}", peer + 1, Self::addr(self.peer_port, peer))),
-        );
-        arguments
-    }
-
-    /// Starts the nodes and waits until `stop` completes or standard output is closed, then stops them. A node that ends by
-    /// itself is reported and not started again. `log_level` is the log filter of the nodes, in the syntax of `RUST_LOG`.
-    ///
-    /// # Errors
-    /// A port is in use, or a process cannot be started.
-    pub async fn run(
-        &self,
-        log_level: &str,
-        stop: impl Future<Output = ()>,
-    ) -> Result<(), DevError> {
-        self.check_ports()?;
-        let program = std::env::current_exe()?;
-        let mut nodes = Vec::new();
-        for index in 0..self.nodes {
-            let mut command = Command::new(&program);
-            // Do not pass the environment variables of this program, such as KVS_NODE_JOIN, to the nodes.
-            for (name, _) in std::env::vars_os() {
-                if name.as_encoded_bytes().starts_with(b"KVS_NODE_") {
-                    command.env_remove(name);
-                }
-            }
-            command
-                .args(self.arguments(index, log_level))
-                .stdin(Stdio::null())
-                .kill_on_drop(true);
-            nodes.push(command.spawn()?);
-        }
-        // Printing fails if the reader of the output has exited, as `head` does.
-        if self.introduce(&nodes).is_ok() {
-            tokio::select! {
-                () = stop => {}
-                () = watch(&mut nodes) => eprintln!("kvs-node: all nodes have exited"),
-            }
-        }
-        for node in &mut nodes {
-            terminate(node).await?;
-        }
-        Ok(())
-    }
-
-    /// Returns an error if a port is in use, before any node is started.
-    fn check_ports(&self) -> Result<(), DevError> {
-        let metrics = self.metrics_port.map(|port| (port, "--metrics-port"));
-        let first = [(self.port, "--port"), (self.peer_port, "--peer-port")];
-        for (first, option) in first.into_iter().chain(metrics) {
-            for index in 0..self.nodes {
-                let addr = Self::addr(first, index);
-                if let Err(source) = std::net::TcpListener::bind(addr) {
-                    return Err(DevError::Port {
-                        addr,
-                        option,
-                        source,
-                    });
-                }
-            }
-        }
-        Ok(())
-    }
-
-    /// Prints how to reach each node.
-    fn introduce(&self, nodes: &[Child]) -> io::Result<()> {
-        let mut out = io::stdout().lock();
-        for (index, node) in (0..).zip(nodes) {
-            writeln!(
-                out,
-                "node {}: redis-cli -p {}, tikv-client 127.0.0.1:{}   (process {})",
-                index + 1,
-                self.port + index,
-                self.peer_port + index,
-                node.id().unwrap_or(0)
-            )?;
-        }
-        writeln!(out, "any node takes any command; Ctrl-C stops them all")
-    }
-}
-
-/// The reason why a development cluster does not start.
+/// The reason why a development cluster does not start, or ends.
 #[derive(Debug, thiserror::Error)]
 pub enum DevError {
-    /// A port is in use.
-    #[error("cannot listen on {addr}: {source}; choose other ports with {option}")]
+    /// A port cannot be used.
+    #[error(
+        "cannot listen on port {port}: {source}; choose other ports with {option}, or free ports with {option} 0"
+    )]
     Port {
-        /// The address that the node would listen on.
-        addr: SocketAddr,
+        /// The port that a node would listen on.
+        port: u32,
         /// The option that changes the port.
         option: &'static str,
         /// The operating system's error.
         source: io::Error,
     },
+    /// The data directory cannot be used, for example because another cluster uses it.
+    #[error("{0}; choose another --data-dir, or pass --ephemeral")]
+    DataDir(#[from] storage::Error),
+    /// The data directory contains a cluster of another size.
+    #[error("the cluster in {} was created with `--nodes {}`: pass this option, or choose another --data-dir", .0.display(), .1)]
+    OtherSize(PathBuf, usize),
+    /// A node has exited during the start, or all nodes have exited.
+    #[error("the cluster has stopped, because nodes have exited: see their messages above")]
+    Exited,
     /// A process could not be started or stopped.
     #[error("cannot start or stop a node: {0}")]
     Process(#[from] io::Error),
 }
 
-/// Reports each node that exits. Completes when all nodes have exited.
-async fn watch(nodes: &mut [Child]) {
-    let ends = nodes
-        .iter_mut()
-        .enumerate()
-        .map(|(index, node)| async move {
-            match node.wait().await {
-                Ok(status) => eprintln!("kvs-node: node {} exited: {status}", index + 1),
-                Err(error) => eprintln!("kvs-node: cannot wait for node {}: {error}", index + 1),
-            }
-        });
-    let mut ends: Vec<_> = ends.map(Box::pin).collect();
-    std::future::poll_fn(|context| {
-        ends.retain_mut(|end| end.as_mut().poll(context).is_pending());
-        match ends.is_empty() {
-            true => std::task::Poll::Ready(()),
-            false => std::task::Poll::Pending,
-        }
-    })
-    .await;
+/// The id and the addresses of a node.
+struct Node {
+    id: u16,
+    addr: SocketAddr,
+    peer_addr: SocketAddr,
+    metrics_addr: Option<SocketAddr>,
 }
 
-async fn terminate(node: &mut Child) -> io::Result<()> {
-    if let Some(id) = node.id() {
-        let pid = i32::try_from(id)
-            .ok()
-            .and_then(rustix::process::Pid::from_raw);
-        if let Some(pid) = pid {
-            // The process may have ended in the meantime.
-            let _ = rustix::process::kill_process(pid, rustix::process::Signal::TERM);
+impl Dev {
+    /// Starts the nodes and waits until `stop` completes or standard output is closed, then stops them. A node that ends by
+    /// itself is reported and not started again. `log_level` is the log filter of the nodes, in the syntax of `RUST_LOG`.
+    ///
+    /// # Errors
+    /// [`DevError`].
+    pub async fn run(
+        &self,
+        log_level: &str,
+        stop: impl Future<Output = ()>,
+    ) -> Result<(), DevError> {
+        let (nodes, _reserved_ports) = self.reserve_ports()?;
+        let temporary = self.ephemeral.then(TemporaryDir::new).transpose()?;
+        let dir = temporary.as_ref().map_or(&self.data_dir, |dir| &dir.path);
+        RealFs.create_dir_all(dir)?;
+        let _lock = RealFs.lock_dir(dir)?;
+        if let Ok(Some(first)) = Identity::read(&node_dir(dir, 1))
+            && ![0, nodes.len()].contains(&first.founders.len())
+        {
+            return Err(DevError::OtherSize(dir.clone(), first.founders.len()));
         }
-        node.wait().await?;
+        // The nodes exit when this pipe is closed. The operating system closes it even if this process is killed.
+        let (input, _keep_running) = io::pipe()?;
+        let (mut processes, mut logs) = (Vec::new(), JoinSet::new());
+        for node in &nodes {
+            let mut command = self.command(node, &nodes, dir)?;
+            command
+                .arg(format!("--log-level={log_level}"))
+                .stdin(input.try_clone()?);
+            if let Some(dir) = &temporary {
+                command.stdout(dir.in_use.try_clone()?);
+            }
+            let mut process = command.stderr(Stdio::piped()).spawn()?;
+            logs.spawn(copy_log(
+                processes.len(),
+                process.stderr.take().expect("the output is a pipe"),
+            ));
+            processes.push(process);
+        }
+        let result = tokio::select! {
+            // Ctrl-C also reaches the nodes. Their exit is then not an error.
+            biased;
+            () = stop => Ok(()),
+            result = self.supervise(&nodes, dir, &mut processes, &mut logs) => result,
+        };
+        for process in &mut processes {
+            terminate(process).await?;
+        }
+        logs.join_all().await;
+        if let Some(dir) = temporary {
+            dir.remove().await?;
+        }
+        result
     }
-    Ok(())
+
+    /// Chooses and checks all ports. While the returned sockets are open, no other program gets these ports as free ports.
+    fn reserve_ports(&self) -> Result<(Vec<Node>, Vec<TcpSocket>), DevError> {
+        let peer_port =
+            self.peer_port
+                .unwrap_or(if self.port == 0 { 0 } else { DEFAULT_PEER_PORT });
+        let (mut nodes, mut sockets) = (Vec::new(), Vec::new());
+        for index in 0..self.nodes {
+            let mut next = |first: u16, option| {
+                let port = if first == 0 {
+                    0
+                } else {
+                    u32::from(first) + u32::from(index)
+                };
+                reserve(port, &mut sockets).map_err(|source| DevError::Port {
+                    port,
+                    option,
+                    source,
+                })
+            };
+            nodes.push(Node {
+                id: index + 1,
+                addr: next(self.port, "--port")?,
+                peer_addr: next(peer_port, "--peer-port")?,
+                metrics_addr: self
+                    .metrics_port
+                    .map(|port| next(port, "--metrics-port"))
+                    .transpose()?,
+            });
+        }
+        // Only Linux lets a node listen on a port that another socket has bound.
+        if !cfg!(target_os = "linux") {
+            sockets.clear();
+        }
+        Ok((nodes, sockets))
+    }
+
+    /// Returns the command `kvs-node run` for one of the nodes.
+    fn command(&self, node: &Node, nodes: &[Node], dir: &Path) -> io::Result<Command> {
+        let mut command = Command::new(std::env::current_exe()?);
+        // Do not pass the environment variables of this program, such as KVS_NODE_JOIN, to the nodes.
+        for (name, _) in std::env::vars_os() {
+            if name.as_encoded_bytes().starts_with(b"KVS_NODE_") {
+                command.env_remove(name);
+            }
+        }
+        let peers = nodes.iter().filter(|peer| peer.id != node.id);
+        command
+            .args(["run", "--exit-with-stdin", "--cluster=dev", "--data-dir"])
+            .arg(std::path::absolute(node_dir(dir, node.id))?)
+            .arg(format!("--id={}", node.id))
+            .arg(format!("--addr={}", node.addr))
+            .arg(format!("--peer-addr={}", node.peer_addr))
+            .arg(format!("--api-version={}", self.api_version.name()))
+            .args(
+                node.metrics_addr
+                    .map(|addr| format!("--metrics-addr={addr}")),
+            )
+            .args(peers.map(|peer| format!("--peer={}={}", peer.id, peer.peer_addr)));
+        Ok(command)
+    }
+
+    /// Prints how to reach the nodes, and reports each node that exits. A task of `logs` ends when its node exits.
+    async fn supervise(
+        &self,
+        nodes: &[Node],
+        dir: &Path,
+        processes: &mut [Child],
+        logs: &mut JoinSet<usize>,
+    ) -> Result<(), DevError> {
+        // Printing fails if the reader of the output has exited, as `head` does.
+        if !self.json && print_text(nodes, processes).is_err() {
+            return Ok(());
+        }
+        for node in nodes {
+            while TcpStream::connect(node.addr).await.is_err()
+                || !crate::token_file(&node_dir(dir, node.id)).exists()
+            {
+                if logs.try_join_next().is_some() {
+                    return Err(DevError::Exited);
+                }
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+        if self.json && print_json(nodes, dir, processes).is_err() {
+            return Ok(());
+        }
+        while let Some(Ok(index)) = logs.join_next().await {
+            let status = processes[index].wait().await?;
+            log(index, format!("exited with {status}").as_bytes());
+        }
+        Err(DevError::Exited)
+    }
+}
+
+fn node_dir(dir: &Path, id: u16) -> PathBuf {
+    dir.join(format!("node-{id}"))
+}
+
+/// Binds a port without listening on it, and adds the socket to `sockets`. Returns its address.
+fn reserve(port: u32, sockets: &mut Vec<TcpSocket>) -> io::Result<SocketAddr> {
+    let port = u16::try_from(port).map_err(|_| io::Error::other("the highest port is 65535"))?;
+    let socket = resp_server::bind((Ipv4Addr::LOCALHOST, port).into())?;
+    let addr = socket.local_addr()?;
+    if sockets
+        .iter()
+        .any(|other| other.local_addr().ok() == Some(addr))
+    {
+        return Err(io::Error::other("another option uses the same port"));
+    }
+    sockets.push(socket);
+    Ok(addr)
+}
+
+fn print_text(nodes: &[Node], processes: &[Child]) -> io::Result<()> {
+    let mut text = String::new();
+    for (node, process) in nodes.iter().zip(processes) {
+        let metrics = node
+            .metrics_addr
+            .map(|addr| format!(", http://{addr}/metrics"));
+        text += &format!(
+            "node {}: redis-cli -p {}, tikv-client {}{}   (process {})\n",
+            node.id,
+            node.addr.port(),
+            node.peer_addr,
+            metrics.unwrap_or_default(),
+            process.id().unwrap_or(0)
+        );
+    }
+    writeln!(
+        io::stdout(),
+        "{text}any node takes any command; Ctrl-C stops them all"
+    )
+}
+
+fn print_json(nodes: &[Node], dir: &Path, processes: &[Child]) -> io::Result<()> {
+    let nodes = nodes.iter().zip(processes).map(|(node, process)| {
+        serde_json::json!({
+            "id": node.id,
+            "addr": node.addr,
+            "peer_addr": node.peer_addr,
+            "metrics_addr": node.metrics_addr,
+            "data_dir": node_dir(dir, node.id).to_string_lossy(),
+            "pid": process.id(),
+        })
+    });
+    let nodes: Vec<_> = nodes.collect();
+    writeln!(io::stdout(), "{}", serde_json::json!({ "nodes": nodes }))
+}
+
+/// Copies the log of a node until the node exits. Returns `index`, which counts the nodes from 0.
+async fn copy_log(index: usize, output: ChildStderr) -> usize {
+    let mut lines = BufReader::new(output).split(b'\n');
+    while let Ok(Some(line)) = lines.next_segment().await {
+        log(index, &line);
+    }
+    index
+}
+
+fn log(index: usize, line: &[u8]) {
+    let line = format!("node {} | {}\n", index + 1, String::from_utf8_lossy(line));
+    // The cluster keeps running if its log cannot be written.
+    let _ = io::stderr().write_all(line.as_bytes());
+}
+
+async fn terminate(process: &mut Child) -> io::Result<()> {
+    if let Some(pid) = process
+        .id()
+        .and_then(|id| Pid::from_raw(id.try_into().ok()?))
+    {
+        // The process may have ended in the meantime.
+        let _ = kill_process(pid, Signal::TERM);
+    }
+    process.wait().await.map(drop)
+}
+
+/// A directory that is removed even if this process is killed. A separate process removes it when all copies of `in_use` are closed.
+struct TemporaryDir {
+    path: PathBuf,
+    in_use: PipeWriter,
+    remover: Child,
+}
+
+impl TemporaryDir {
+    fn new() -> io::Result<Self> {
+        let path = std::env::temp_dir().join(format!("kvs-dev-{:x}", random()?));
+        let created = std::fs::DirBuilder::new().mode(0o700).create(&path);
+        created.map_err(|error| {
+            io::Error::other(format!("cannot create {}: {error}", path.display()))
+        })?;
+        let (input, in_use) = io::pipe()?;
+        let remover = Command::new("/bin/sh")
+            .args(["-c", "cat; rm -rf -- \"$0\""])
+            .arg(&path)
+            .stdin(input)
+            .stdout(Stdio::null())
+            // Signals to this program's process group, such as Ctrl-C, must not end the process.
+            .process_group(0)
+            .spawn()?;
+        Ok(Self {
+            path,
+            in_use,
+            remover,
+        })
+    }
+
+    async fn remove(mut self) -> io::Result<()> {
+        drop(self.in_use);
+        self.remover.wait().await.map(drop)
+    }
 }

@@ -4,12 +4,13 @@
 
 mod support;
 
-use std::net::TcpListener;
+use std::fs::{self, File};
+use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
 use support::place;
-use test_support::stderr;
+use test_support::{Process, ask, stderr, until};
 
 fn kvs_node(arguments: &[&str], dir: &Path) -> Output {
     Command::new(env!("CARGO_BIN_EXE_kvs-node"))
@@ -121,4 +122,65 @@ fn kvs_node_dev_exits_quietly_when_its_output_is_closed() {
         .unwrap();
     assert!(shell.status.success());
     assert_eq!(stderr(&shell), "");
+}
+
+#[test]
+fn kvs_node_dev_refuses_impossible_port_ranges() {
+    let dir = tempfile::tempdir().unwrap();
+    let port = test_support::free_ports(4).start;
+    for (port, peer_port, expected) in [(65535, 0, "port 65536"), (port, port + 1, "the same port")]
+    {
+        let output = kvs_node(
+            &[
+                "dev",
+                &format!("--port={port}"),
+                &format!("--peer-port={peer_port}"),
+            ],
+            dir.path(),
+        );
+        assert_eq!(output.status.code(), Some(1));
+        assert!(stderr(&output).contains(expected), "{output:?}");
+    }
+}
+
+#[test]
+fn ephemeral_clusters_run_side_by_side_and_leave_nothing() {
+    let dir = tempfile::tempdir().unwrap();
+    let clusters = ["killed", "stopped"].map(|name| {
+        let [output, log] = ["json", "log"].map(|kind| dir.path().join(name).with_extension(kind));
+        let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-node"));
+        command
+            .args([
+                "dev",
+                "--nodes=2",
+                "--port=0",
+                "--ephemeral",
+                "--json",
+                "--log-level=info",
+            ])
+            .stdout(File::create(&output).unwrap())
+            .stderr(File::create(&log).unwrap());
+        let process = Process::start(command).unwrap();
+        let printed: serde_json::Value = until("the addresses are printed", || {
+            serde_json::from_slice(&fs::read(&output).unwrap()).ok()
+        });
+        until("a log line names node 2", || {
+            fs::read_to_string(&log).unwrap().find("node 2 | ")
+        });
+        (name, process, printed["nodes"][1].clone())
+    });
+    for (name, mut process, node) in clusters {
+        let addr: SocketAddr = node["addr"].as_str().unwrap().parse().unwrap();
+        let data = Path::new(node["data_dir"].as_str().unwrap())
+            .parent()
+            .unwrap();
+        ask(addr.port(), &["SET", "key", name]);
+        assert!(data.exists());
+        match name {
+            "killed" => assert!(process.kill()),
+            _ => assert!(process.terminate().unwrap().success()),
+        }
+        until("the node has exited", || TcpStream::connect(addr).err());
+        until("the data is removed", || fs::metadata(data).err());
+    }
 }

@@ -16,6 +16,7 @@ const MISUSE: u8 = 2;
 const DEV_HELP: &str = "\
 Examples:
   kvs-node dev --nodes 5 --data-dir /tmp/cluster
+  kvs-node dev --port 0 --ephemeral --json
   kvs-node dev --metrics-port 9400        then: curl 127.0.0.1:9400/metrics";
 
 const RUN_HELP: &str = "\
@@ -64,6 +65,9 @@ struct RunArguments {
     /// Log format
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = LogFormat::Text)]
     log_format: LogFormat,
+    /// Exit at once when the standard input is closed; `kvs-node dev` starts its nodes with this option
+    #[arg(long, hide = true)]
+    exit_with_stdin: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -83,6 +87,12 @@ pub(crate) fn main() -> ExitCode {
     if let Err(error) = log_to_stderr(&log_level, format) {
         eprintln!("kvs-node: --log-level {log_level}: {error}");
         return ExitCode::from(MISUSE);
+    }
+    if matches!(&verb, Verb::Run(arguments) if arguments.exit_with_stdin) {
+        std::thread::spawn(|| {
+            let _ = io::copy(&mut io::stdin(), &mut io::sink());
+            std::process::exit(0);
+        });
     }
     let runtime = match runtime() {
         Ok(runtime) => runtime,
