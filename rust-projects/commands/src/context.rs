@@ -2,6 +2,7 @@
 
 use storage::{Limits, Reader};
 
+use crate::clock::{ABSOLUTE, StoreTime};
 use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
 use crate::keyspace::{self, Database};
 use crate::{LocalState, Version};
@@ -13,8 +14,8 @@ pub struct Context<'a> {
     pub reader: &'a dyn Reader,
     /// The version whose commands and storage format may be used.
     pub version: Version,
-    /// The current time in milliseconds since 1970. Must not decrease from one command to the next.
-    pub now_ms: u64,
+    /// The current time. Its steady time must not decrease from one command to the next.
+    pub now: StoreTime,
     /// Limits of the engine to which the changes are written. A command with a longer key or value gets an error reply.
     pub limits: Limits,
     /// The interpreter for scripts. Without one, scripts get an error reply.
@@ -29,6 +30,18 @@ pub struct Context<'a> {
 }
 
 impl Context<'_> {
+    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute` and from now otherwise. Returns `None` if the time
+    /// does not fit into an `i64`.
+    pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
+        let (base_ms, flag) = match (is_absolute, self.version) {
+            (false, _) => (self.now.steady_ms, 0),
+            (true, Version::V0_1) => (0, 0),
+            (true, _) => (0, ABSOLUTE),
+        };
+        let at = ms.checked_add_unsigned(base_ms)?;
+        Some(at.max(0).cast_unsigned() | flag)
+    }
+
     pub(crate) fn in_database(self, database: Database) -> Self {
         Self { database, ..self }
     }

@@ -11,6 +11,12 @@ pub enum Error {
     /// The engine failed to read.
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// The time that the server has saved for its next start has the wrong length.
+    #[error("the saved time of the server has {len} bytes instead of 16; run `kvs-admin verify`")]
+    InvalidClock {
+        /// Length of the stored bytes.
+        len: usize,
+    },
     /// A stored value has flags that this version does not know. Use the version that wrote it.
     #[error(
         "the value of key {key:?} has unknown flags {flags:#04x}: a newer version wrote it, use that version"

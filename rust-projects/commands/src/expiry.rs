@@ -81,25 +81,24 @@ fn change(
     let key = &args[1];
     let options = ExpireOptions::parse(&args[3..])?;
     let number = integer(&args[2])?;
-    let base_ms = match base {
-        Now => i64::try_from(context.now_ms).unwrap_or(i64::MAX),
-        Epoch => 0,
-    };
-    let Some(at) = unit.in_ms(number).and_then(|ms| ms.checked_add(base_ms)) else {
+    let Some(at) = unit
+        .in_ms(number)
+        .and_then(|ms| context.expiry(ms, base == Epoch))
+    else {
         return invalid_expire_time(command);
     };
     let slot = Slot::read(context, key)?;
     let Some(old) = slot.head() else {
         return Ok(Reply::Integer(0));
     };
-    if !options.allow(old.expires_at_ms, at) {
+    let remaining_ms = |at| context.now.remaining_ms(at);
+    if !options.allow(old.expires_at_ms.map(remaining_ms), remaining_ms(at)) {
         return Ok(Reply::Integer(0));
     }
-    match u64::try_from(at) {
-        Ok(at) if at > context.now_ms => slot.set_expiry(batch, Some(at))?,
-        _ => {
-            slot.remove(batch)?;
-        }
+    if remaining_ms(at) > 0 {
+        slot.set_expiry(batch, Some(at))?;
+    } else {
+        slot.remove(batch)?;
     }
     Ok(Reply::Integer(1))
 }
@@ -114,8 +113,8 @@ fn tell(key: &[u8], context: &Context<'_>, unit: TimeUnit, base: Base) -> Outcom
         return Ok(Reply::Integer(-1));
     };
     let milliseconds = match base {
-        Now => at - context.now_ms,
-        Epoch => at,
+        Now => context.now.remaining_ms(at).unsigned_abs(),
+        Epoch => context.now.expiry_unix_ms(at),
     };
     let number = match unit {
         Seconds => milliseconds.saturating_add(500) / 1000,

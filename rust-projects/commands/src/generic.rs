@@ -56,7 +56,7 @@ pub(crate) fn type_of(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> O
 
 /// `DBSIZE`: returns the number of keys.
 pub(crate) fn dbsize(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let count = keyspace::count(context.reader, context.database, context.now_ms)?.keys;
+    let count = keyspace::count(context.reader, context.database, context.now)?.keys;
     Ok(Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX)))
 }
 

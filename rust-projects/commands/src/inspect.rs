@@ -20,7 +20,8 @@ const MAX_CHOICES: usize = 32;
 
 /// `TIME`: returns the time since 1970, as seconds and microseconds.
 pub(crate) fn time(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let parts = [context.now_ms / 1000, context.now_ms % 1000 * 1000];
+    let unix_ms = context.now.unix_ms();
+    let parts = [unix_ms / 1000, unix_ms % 1000 * 1000];
     Ok(Reply::Array(
         parts.map(|part| Reply::bulk(part.to_string())).into(),
     ))
@@ -53,7 +54,7 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
             .next()
             .transpose()
     };
-    let random_below = |end: u64| context.local.random(context.now_ms) % end;
+    let random_below = |end: u64| context.local.random(context.now.steady_ms) % end;
     for _ in 0..MAX_CHOICES {
         let ends = first_in(&range, Direction::Forward)?.zip(first_in(&range, Direction::Reverse)?);
         let Some((first, last)) = ends.filter(|(first, last)| first < last) else {

@@ -19,13 +19,14 @@
 //! # How it works
 //!
 //! ```text
-//!   args --- Command::parse ---> spec + args --- execute(reader, now_ms) ---> reply
+//!   args --- Command::parse ---> spec + args --- execute(reader, now) ------> reply
 //!             name, arity                                             `-----> batch: put r"key" -> envelope
 //!                                                                                    put e"time key" -> ""
 //! ```
 //!
 //! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md` lists the commands and the differences from Redis.
 
+pub mod clock;
 mod command;
 mod context;
 mod counters;

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use wire::Reply;
 
+use crate::Context;
 use crate::command::one_line;
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
 use crate::strings::integer;
@@ -68,19 +69,15 @@ impl<'a> Expiry<'a> {
         self.unit == other.unit && self.is_absolute == other.is_absolute
     }
 
-    /// Returns the expiry time in milliseconds since 1970. Refuses a number that is not positive or out of range; the error message names `command`.
-    pub(crate) fn deadline_ms(&self, now_ms: u64, command: &str) -> Outcome<u64> {
+    /// Returns the expiry time to store. Refuses a number that is not positive or out of range; the error message names `command`.
+    pub(crate) fn deadline_ms(&self, context: &Context<'_>, command: &str) -> Outcome<u64> {
         let number = integer(self.text)?;
-        let base_ms = match self.is_absolute {
-            true => 0,
-            false => i64::try_from(now_ms).unwrap_or(i64::MAX),
-        };
         let at = self
             .unit
             .in_ms(number)
-            .and_then(|ms| ms.checked_add(base_ms));
-        match at.map(u64::try_from) {
-            Some(Ok(at)) if number > 0 => Ok(at),
+            .and_then(|ms| context.expiry(ms, self.is_absolute));
+        match at {
+            Some(at) if number > 0 => Ok(at),
             _ => invalid_expire_time(command),
         }
     }
@@ -240,13 +237,11 @@ impl ExpireOptions {
         Ok(options)
     }
 
-    /// Returns true if the expiry `current` may be replaced by `new_ms`, which may lie before 1970. A key without an expiry counts as if it expired
+    /// Returns true if the TTL `current` may be replaced by the TTL `new`, which may be negative. A key without an expiry counts as if it expired
     /// after all other keys.
-    pub(crate) fn allow(&self, current: Option<u64>, new_ms: i64) -> bool {
-        // The type i128 holds every u64 and every i64.
-        let new = i128::from(new_ms);
-        let is_later = current.is_some_and(|current| new > i128::from(current));
-        let is_sooner = current.is_none_or(|current| new < i128::from(current));
+    pub(crate) fn allow(&self, current: Option<i64>, new: i64) -> bool {
+        let is_later = current.is_some_and(|current| new > current);
+        let is_sooner = current.is_none_or(|current| new < current);
         (!self.if_none || current.is_none())
             && (!self.if_any || current.is_some())
             && (!self.if_later || is_later)

@@ -18,6 +18,7 @@ use bytes::Bytes;
 use storage::{Batch, Engine, Reader};
 use wire::Reply;
 
+use crate::clock::StoreTime;
 use crate::keyspace::{self, Head};
 use crate::{Command, Database};
 
@@ -59,14 +60,23 @@ pub fn set(engine: &dyn Engine, key: &str, value: &str) -> Result<(), Error> {
 /// # Errors
 /// [`Error::Store`] if the value can't be read; [`Error::NotText`] if it is not UTF-8.
 pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>, Error> {
-    let Some(value) = keyspace::get(reader, Database::default(), key.as_bytes(), now_ms)? else {
+    let Some(head) = live_head(reader, key.as_bytes(), now_ms)? else {
         return Ok(None);
     };
-    match String::from_utf8(value.payload.into()) {
+    match String::from_utf8(head.into_payload(reader, key.as_bytes())?.into()) {
         Ok(text) => Ok(Some(text)),
         Err(_) => Err(Error::NotText {
             key: key.to_owned(),
         }),
+    }
+}
+
+/// Returns the head of `key` unless the key has expired when the wall clock shows `wall_ms`.
+fn live_head(reader: &dyn Reader, key: &[u8], wall_ms: u64) -> crate::Result<Option<Head>> {
+    let head = Head::read(reader, Database::default(), key)?;
+    match head.as_ref().and_then(|head| head.expires_at_ms) {
+        Some(at) if StoreTime::load(reader)?.resume(wall_ms).has_passed(at) => Ok(None),
+        _ => Ok(head),
     }
 }
 
@@ -76,7 +86,7 @@ pub fn get(reader: &dyn Reader, key: &str, now_ms: u64) -> Result<Option<String>
 /// [`Error::KeyNotFound`] if the key does not exist at `now_ms`; [`Error::Store`] if the engine could not read or write.
 pub fn remove(engine: &dyn Engine, key: &str, now_ms: u64) -> Result<(), Error> {
     let (database, key) = (Database::default(), key.as_bytes());
-    let head = Head::read(engine, database, key)?.filter(|head| !head.is_expired(now_ms));
+    let head = live_head(engine, key, now_ms)?;
     let mut batch = Batch::new();
     head.ok_or(Error::KeyNotFound)?
         .remove(engine, database, key, &mut batch)?;
@@ -190,7 +200,7 @@ mod tests {
             let context = Context {
                 reader: &engine,
                 version: crate::Version::LATEST,
-                now_ms: 0,
+                now: Default::default(),
                 limits: engine.limits(),
                 scripts: None,
                 max_reply_bytes: usize::MAX,

@@ -27,7 +27,7 @@ pub(crate) fn keys(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
         .value_range(&glob::literal_prefix(&args[1]));
     let mut pattern = Pattern::new(&args[1], Case::Sensitive);
     let mut extra_steps = 0;
-    let expired = keyspace::expired_keys(context.reader, context.database, context.now_ms)?;
+    let expired = keyspace::expired_keys(context.reader, context.database, context.now)?;
     let mut keys = Items::new(context, "the reply", "use SCAN");
     for engine_key in context.reader.scan_keys(&range, Direction::Forward) {
         let key = engine_key?.slice(1..);
@@ -166,7 +166,7 @@ mod tests {
             let context = Context {
                 reader: &engine,
                 version: crate::Version::LATEST,
-                now_ms: 0,
+                now: Default::default(),
                 limits: engine.limits(),
                 scripts: None,
                 max_reply_bytes: usize::MAX,

@@ -76,8 +76,8 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
         GetexOptions::Persist if old.expires_at_ms.is_none() => {}
         GetexOptions::Persist => slot.set_expiry(batch, None)?,
         GetexOptions::Expire(expiry) => {
-            let at = expiry.deadline_ms(context.now_ms, "getex")?;
-            if expiry.is_absolute() && at <= context.now_ms {
+            let at = expiry.deadline_ms(context, "getex")?;
+            if expiry.is_absolute() && context.now.remaining_ms(at) <= 0 {
                 slot.remove(batch)?;
             } else {
                 slot.set_expiry(batch, Some(at))?;
@@ -260,7 +260,7 @@ fn store(
     command: &str,
 ) -> Outcome {
     let deadline_ms = match &options.expiry {
-        Some(expiry) => Some(expiry.deadline_ms(context.now_ms, command)?),
+        Some(expiry) => Some(expiry.deadline_ms(context, command)?),
         None => None,
     };
     context.check(key, payload)?;
@@ -385,7 +385,7 @@ impl Context<'_> {
     /// Returns the head of `key` if the key exists and has not expired.
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Head>> {
         let head = Head::read(self.reader, self.database, key)?;
-        Ok(head.filter(|head| !head.is_expired(self.now_ms)))
+        Ok(head.filter(|head| !head.is_expired(self.now)))
     }
 
     /// Returns true if `key` exists and has not expired.

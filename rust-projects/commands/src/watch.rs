@@ -7,7 +7,8 @@ use bytes::Bytes;
 use storage::Op;
 use wire::Reply;
 
-use crate::{Context, Result, keyspace};
+use crate::clock::StoreTime;
+use crate::{Context, Result};
 
 /// Maximum memory for the watched keys of a connection, in bytes.
 const MAX_WATCHED_BYTES: usize = 8 << 20;
@@ -169,12 +170,10 @@ impl Watches {
     }
 
     /// Returns true if none of the watched keys has changed or expired since WATCH.
-    pub fn hold(&self, table: &WatchTable, now_ms: u64) -> bool {
+    pub fn hold(&self, table: &WatchTable, now: StoreTime) -> bool {
         self.keys.iter().all(|(engine_key, watch)| {
             table.changed_at(engine_key) == Some(watch.changed_at)
-                && !watch
-                    .expires_at_ms
-                    .is_some_and(|at| keyspace::is_due(at, now_ms))
+                && !watch.expires_at_ms.is_some_and(|at| now.has_passed(at))
         })
     }
 

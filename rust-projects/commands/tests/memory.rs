@@ -101,7 +101,7 @@ impl Client {
             context: Context {
                 reader: &self.reader,
                 version: commands::Version::LATEST,
-                now_ms: 0,
+                now: Default::default(),
                 limits: Limits::default(),
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,

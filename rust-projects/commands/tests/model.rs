@@ -454,7 +454,10 @@ fn compare_with_model(steps: Vec<Step>) {
         .into_iter()
         .filter(|(key, _)| Database::of_value_key(key).is_some());
     assert_eq!(heads.count(), model.entries.len() + model.others[0].len());
-    assert_eq!(keyspace::next_expiry_ms(&store.data).unwrap(), None);
+    assert_eq!(
+        keyspace::next_expiry(&store.data, Default::default()).unwrap(),
+        None
+    );
 }
 
 proptest! {

@@ -46,7 +46,7 @@ fn handle(
         context: Context {
             reader,
             version: commands::Version::LATEST,
-            now_ms: 0,
+            now: Default::default(),
             limits: Limits::default(),
             scripts: None,
             max_reply_bytes: usize::MAX,

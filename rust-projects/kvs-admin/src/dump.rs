@@ -4,6 +4,7 @@ use std::io::{BufWriter, Write};
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use commands::clock::StoreTime;
 use commands::pairs::Pair;
 use commands::{Database, keyspace};
 use storage::{Direction, KeyRange, Reader};
@@ -16,6 +17,7 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     let mut out = BufWriter::new(std::io::stdout().lock());
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH);
     let now_ms = now_ms.map_or(0, |time| time.as_millis() as u64);
+    let now = StoreTime::load(&engine)?.resume(now_ms);
     let mut foreign = 0;
     let mut print = |line: String| writeln!(out, "{line}").map_err(Failure::Output);
     for entry in engine.scan(&KeyRange::all(), Direction::Forward) {
@@ -25,7 +27,7 @@ pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
         } else if !keyspace::owns(&key) {
             foreign += 1;
         } else if let Some((database, key)) = Database::of_value_key(&key)
-            && let Some(value) = keyspace::get(&engine, database, key, now_ms)?
+            && let Some(value) = keyspace::get(&engine, database, key, now)?
         {
             print(pair(database, key, &value.payload, value.expires_at_ms).to_json())?;
         }

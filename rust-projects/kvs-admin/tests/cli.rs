@@ -94,7 +94,13 @@ fn data() -> Data {
 
 /// Returns the string that a server would show for a key.
 fn get(engine: &LogEngine, key: &str) -> Option<String> {
-    let value = keyspace::get(engine, commands::Database::default(), key.as_bytes(), 0).unwrap()?;
+    let value = keyspace::get(
+        engine,
+        commands::Database::default(),
+        key.as_bytes(),
+        Default::default(),
+    )
+    .unwrap()?;
     Some(String::from_utf8(value.payload.into()).unwrap())
 }
 
@@ -160,7 +166,7 @@ fn dump_contains_keys_and_values_as_clients_see_them() {
         lines,
         [
             r#"{"key":"greeting","value":"hello"}"#,
-            r#"{"key":"later","value":"soon gone","expires_at_ms":18446744073709551615}"#,
+            r#"{"key":"later","value":"soon gone","expires_at_ms":9223372036854775807}"#,
             r#"{"key_base64":"/w==","value_base64":"/v0="}"#,
         ]
     );

@@ -3,7 +3,7 @@
 mod support;
 
 use support::place;
-use test_support::{call, connect, leader};
+use test_support::{FakeClock, Process, call, connect, info_number, leader, skip};
 use wire::Reply;
 
 #[test]
@@ -53,4 +53,26 @@ fn scripts_and_watches_outlive_the_leader() {
     });
     let executed = |number| Reply::Array(vec![Reply::Integer(number)]);
     assert_eq!(replies, [executed(1), Reply::NullArray, executed(2)]);
+}
+
+#[test]
+fn node_with_a_wrong_clock_reports_it() {
+    let place = place(3, 3);
+    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    clock.set_offset(3600).unwrap();
+    let mut command = place.command(
+        3,
+        [format!("127.0.0.1:{}", place.port(3)), place.peer_addr(3)],
+    );
+    command.args([1, 2].map(|id| format!("--peer={id}={}", place.peer_addr(id))));
+    clock.attach(&mut command);
+    let _nodes = [
+        place.start(1),
+        place.start(2),
+        Process::start(command).unwrap(),
+    ];
+    place.logs(3, "the clock of this node differs");
+    assert!(info_number(place.port(3), "clock_skew_ms") > 3_000_000);
 }

@@ -14,9 +14,9 @@
 //! # Limits
 //!
 //! It does not write to disk: [`Oracle::allocate`] requests a window, and the caller reports when it is durable. It uses the clock for the time, not
-//! for the order. After a restart its time stands still until the clock reaches the end of the old window, and after the clock has jumped far ahead,
-//! the timestamps stay ahead. Two servers that both believe they are the leader could issue timestamps out of order, so the server must confirm its
-//! leadership.
+//! for the order. After a restart, its time continues at the end of the old window, and runs 1 % slower than the clock until the clock has caught up.
+//! Its time stands still only if the clock goes back, so the caller should use a monotonic clock. Two servers that both believe they are the leader
+//! could issue timestamps out of order, so the server must confirm its leadership.
 //!
 //! # How it works
 //!
@@ -32,6 +32,14 @@ use crate::{LOGICAL_BITS, Timestamp};
 
 /// Length of a reserved window, in milliseconds. After a restart, the oracle skips at most this much time.
 pub const WINDOW_MS: u64 = 3000;
+/// Minimum length of a window, in milliseconds. Windows are short while the oracle is ahead of the clock, because each restart skips the rest of one.
+const MIN_WINDOW_MS: u64 = 40;
+/// An oracle that is ahead of the clock loses one millisecond in this many.
+const CATCH_UP_MS: u64 = 100;
+/// Large requests can move the timestamps at most this many milliseconds ahead of the oracle's time.
+const MAX_BORROWED_MS: u64 = 20;
+/// Requests for at most this many timestamps never wait. Clients cannot send enough of them to use up a millisecond.
+const SMALL_BATCH: u64 = 64;
 /// Largest number of timestamps in one request. One millisecond has this many timestamps.
 pub const MAX_BATCH: u64 = 1 << LOGICAL_BITS;
 /// The first time that does not fit into a timestamp, in milliseconds since 1970.
@@ -65,6 +73,9 @@ pub enum OracleError {
         /// The end of the new window, in milliseconds since 1970.
         upto_ms: u64,
     },
+    /// The timestamps of the current time are used up. Retry in a millisecond.
+    #[error("the timestamps of this millisecond are used up: try again")]
+    Exhausted,
     /// The number of timestamps is not between 1 and [`MAX_BATCH`].
     #[error("cannot issue {count} timestamps at once, only 1 to {MAX_BATCH}")]
     BatchSize {
@@ -86,6 +97,12 @@ pub struct Oracle {
     next: Timestamp,
     /// End of the persisted window: all issued timestamps lie below this time.
     window_ms: u64,
+    /// End of the previous oracle's window, where the time of this oracle begins.
+    start_ms: u64,
+    /// The clock at the first request.
+    first_request_ms: Option<u64>,
+    /// The clock at the latest request.
+    last_request_ms: u64,
 }
 
 impl Oracle {
@@ -95,27 +112,37 @@ impl Oracle {
         Self {
             next: Timestamp::new(window_ms, 0),
             window_ms,
+            start_ms: window_ms,
+            first_request_ms: None,
+            last_request_ms: 0,
         }
     }
 
     /// Issues `count` timestamps above all earlier ones, at or after the time `now_ms`.
     ///
     /// # Errors
-    /// [`OracleError::NeedsWindow`], [`OracleError::BatchSize`], [`OracleError::EndOfTime`]. In these cases, no timestamp is issued.
+    /// See [`OracleError`]. After an error, no timestamp is issued.
     pub fn allocate(&mut self, now_ms: u64, count: u64) -> Result<Timestamps, OracleError> {
         if count == 0 || count > MAX_BATCH {
             return Err(OracleError::BatchSize { count });
         }
+        self.first_request_ms.get_or_insert(now_ms);
+        self.last_request_ms = now_ms;
+        let time_ms = self.time_ms(now_ms);
         let mut physical_ms = self.next.physical_ms();
         let mut logical = self.next.logical();
-        if now_ms > physical_ms {
-            (physical_ms, logical) = (now_ms, 0);
+        if time_ms > physical_ms {
+            (physical_ms, logical) = (time_ms, 0);
+        }
+        let fills_millisecond = count > SMALL_BATCH && logical + count >= MAX_BATCH;
+        if fills_millisecond && physical_ms - time_ms >= MAX_BORROWED_MS {
+            return Err(OracleError::Exhausted);
         }
         if logical + count > MAX_BATCH {
             (physical_ms, logical) = (physical_ms + 1, 0);
         }
         if physical_ms >= self.window_ms {
-            return Err(self.needs_window(physical_ms));
+            return Err(self.needs_window(now_ms, physical_ms));
         }
         let first = Timestamp::new(physical_ms, logical);
         self.next = Timestamp(first.0 + count);
@@ -132,10 +159,11 @@ impl Oracle {
     /// left. Renewing early means that requests need not wait for the disk.
     #[must_use]
     pub fn renewal(&self, now_ms: u64) -> Option<u64> {
-        let at_ms = now_ms.max(self.next.physical_ms());
-        let upto_ms = at_ms.checked_add(WINDOW_MS)?;
+        let now_ms = now_ms.max(self.last_request_ms);
+        let at_ms = self.time_ms(now_ms).max(self.next.physical_ms());
+        let upto_ms = self.window_end_ms(now_ms, at_ms)?;
         let left_ms = self.window_ms.saturating_sub(at_ms);
-        (left_ms < WINDOW_MS / 2 && upto_ms < END_OF_TIME_MS).then_some(upto_ms)
+        (left_ms < (upto_ms - at_ms) / 2).then_some(upto_ms)
     }
 
     /// Records that the window up to `upto_ms` is durable. Ignores a window that ends before the current one.
@@ -143,10 +171,31 @@ impl Oracle {
         self.window_ms = self.window_ms.max(upto_ms);
     }
 
-    const fn needs_window(&self, physical_ms: u64) -> OracleError {
-        match physical_ms.checked_add(WINDOW_MS) {
-            Some(upto_ms) if upto_ms < END_OF_TIME_MS => OracleError::NeedsWindow { upto_ms },
-            _ => OracleError::EndOfTime {
+    /// Returns the milliseconds since the first request.
+    fn age_ms(&self, now_ms: u64) -> u64 {
+        now_ms.saturating_sub(self.first_request_ms.unwrap_or(now_ms))
+    }
+
+    /// Returns the time for timestamps when the clock shows `now_ms`.
+    fn time_ms(&self, now_ms: u64) -> u64 {
+        let age_ms = self.age_ms(now_ms);
+        now_ms.max(self.start_ms.saturating_add(age_ms - age_ms / CATCH_UP_MS))
+    }
+
+    /// Returns the end of a new window for timestamps from `physical_ms` on, or `None` if it does not fit into a timestamp.
+    fn window_end_ms(&self, now_ms: u64, physical_ms: u64) -> Option<u64> {
+        // Ahead of the clock, reserve only as much time as this oracle has lost. Otherwise each restart would move the timestamps further ahead.
+        let length_ms = (self.age_ms(now_ms) / CATCH_UP_MS).clamp(MIN_WINDOW_MS, WINDOW_MS);
+        let end_ms = now_ms
+            .checked_add(WINDOW_MS)?
+            .max(physical_ms.checked_add(length_ms)?);
+        (end_ms < END_OF_TIME_MS).then_some(end_ms)
+    }
+
+    fn needs_window(&self, now_ms: u64, physical_ms: u64) -> OracleError {
+        match self.window_end_ms(now_ms, physical_ms) {
+            Some(upto_ms) => OracleError::NeedsWindow { upto_ms },
+            None => OracleError::EndOfTime {
                 now_ms: physical_ms,
             },
         }
@@ -273,6 +322,40 @@ mod tests {
             );
             assert_eq!(oracle.renewal(now_ms), None);
         }
+    }
+
+    #[test]
+    fn timestamps_advance_while_they_are_ahead_of_the_clock() {
+        let mut disk = 3_600_000;
+        let mut oracle = Oracle::recover(disk);
+        let times =
+            [1000, 3000].map(|now| take(&mut oracle, &mut disk, now, 1).first.physical_ms());
+        assert_eq!(times, [3_600_000, 3_601_980]);
+    }
+
+    #[test]
+    fn frequent_restarts_do_not_move_timestamps_further_ahead() {
+        let mut disk = 0;
+        for now_ms in (1000..20_000).step_by(100) {
+            let mut oracle = Oracle::recover(disk);
+            let first = take(&mut oracle, &mut disk, now_ms, 1).first;
+            disk = oracle.renewal(0).unwrap_or(disk);
+            assert!(first.physical_ms() <= now_ms + WINDOW_MS);
+        }
+    }
+
+    #[test]
+    fn only_large_requests_wait_when_timestamps_are_used_up() {
+        let (mut oracle, mut disk) = (Oracle::recover(0), 0);
+        for _ in 0..MAX_BORROWED_MS {
+            take(&mut oracle, &mut disk, 1000, MAX_BATCH);
+        }
+        assert_eq!(
+            oracle.allocate(1000, MAX_BATCH),
+            Err(OracleError::Exhausted)
+        );
+        assert!(oracle.allocate(1000, 1).is_ok());
+        assert!(oracle.allocate(1001, MAX_BATCH).is_ok());
     }
 
     proptest! {

@@ -78,6 +78,8 @@ impl FromStr for Fault {
 enum ScheduledEvent {
     Fault(Fault),
     Start(NodeId),
+    /// Moves a server's wall clock by this many milliseconds.
+    CorrectWall(NodeId, i64),
     HealLinks,
     HealNetwork,
     HealDisk(NodeId),
@@ -124,6 +126,7 @@ impl Faults {
             };
             match planned {
                 ScheduledEvent::Start(id) => cluster.start(id)?,
+                ScheduledEvent::CorrectWall(id, by_ms) => cluster.jump_wall(id, by_ms),
                 ScheduledEvent::HealLinks => cluster.network.unblock_all(),
                 ScheduledEvent::HealNetwork => self.heal_network(cluster),
                 ScheduledEvent::HealDisk(id) => {
@@ -281,6 +284,7 @@ impl Faults {
             };
             cluster.set_clock_rate(id, rate);
         }
+        cluster.counters.add(Sometimes::ClockRateChanged);
         cluster.disconnect(leader);
         self.later(cluster, 100_000, 800_000, ScheduledEvent::HealLinks);
     }
@@ -307,12 +311,28 @@ impl Faults {
             .pick(&[50, 5000, 3_600_000, 86_400_000])
             .unwrap_or(50);
         let by = i64::try_from(self.random.between(1, most)).unwrap_or(1);
-        if self.random.chance(500) {
+        let (by, direction) = match self.random.chance(500) {
+            true => (by, Sometimes::WallJumpedAhead),
+            false => (-by, Sometimes::WallJumpedBack),
+        };
+        cluster.counters.add(direction);
+        let all = self.random.chance(300);
+        cluster
+            .counters
+            .add_many(Sometimes::AllWallsJumped, all.into());
+        // Half of the clocks are corrected later.
+        let correction = self
+            .random
+            .chance(500)
+            .then(|| cluster.now() + self.random.micros(10_000, 8_000_000));
+        for id in cluster.ids().filter(|&other| all || other == id) {
             cluster.jump_wall(id, by);
-            cluster.counters.add(Sometimes::WallJumpedAhead);
-        } else {
-            cluster.jump_wall(id, -by);
-            cluster.counters.add(Sometimes::WallJumpedBack);
+            if cluster.leader() == Some(id) {
+                cluster.counters.add(Sometimes::LeaderWallJumped);
+            }
+            if let Some(at) = correction {
+                self.queue.push(at, ScheduledEvent::CorrectWall(id, -by));
+            }
         }
     }
 

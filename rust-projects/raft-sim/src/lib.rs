@@ -43,6 +43,7 @@ mod counters;
 mod deciders;
 mod disk;
 mod engine;
+mod expiring;
 mod faults;
 mod file_disk;
 mod invariants;

@@ -14,6 +14,7 @@ use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
 use crate::counters::Counters;
 use crate::deciders::TransactionClients;
 use crate::disk::MemoryDisk;
+use crate::expiring::ExpiryClient;
 use crate::faults::{Fault, Faults};
 use crate::file_disk::FileDisk;
 use crate::invariants::{Violation, broken};
@@ -125,6 +126,7 @@ struct Run {
     cluster: Cluster,
     clients: Clients,
     deciders: TransactionClients,
+    expiring: ExpiryClient,
     faults: Faults,
     events: u64,
 }
@@ -155,6 +157,7 @@ impl Run {
             clients: Clients::new(random.fork()),
             faults: Faults::new(random.fork(), &options.without),
             deciders: TransactionClients::new(random.fork()),
+            expiring: ExpiryClient::new(random.fork()),
             events: options.events,
         }
     }
@@ -177,13 +180,17 @@ impl Run {
         let clients = self.clients.next_time();
         let deciders = self.deciders.next_time();
         let faults = self.faults.next_time();
-        let drivers = clients.into_iter().chain(deciders).chain(faults).min();
+        let drivers = [clients, deciders, faults, self.expiring.next_time()]
+            .into_iter()
+            .flatten()
+            .min();
         match (drivers, self.cluster.next_time()) {
             (Some(driver), next) if next.is_none_or(|next| driver < next) => {
                 self.cluster.pass_to(driver);
                 self.faults.strike(&mut self.cluster)?;
                 self.clients.ask(&mut self.cluster)?;
                 self.deciders.ask(&mut self.cluster)?;
+                self.expiring.ask(&mut self.cluster)?;
             }
             (_, Some(_)) => {
                 self.cluster.step()?;
@@ -199,7 +206,9 @@ impl Run {
     }
 
     fn notice(&mut self) -> Stepped {
+        self.expiring.watch(&self.cluster);
         for occurrence in self.cluster.take_occurrences() {
+            self.expiring.notice(&occurrence, &mut self.cluster)?;
             if !self.deciders.notice(&occurrence, &mut self.cluster)? {
                 self.clients.notice(&occurrence, &mut self.cluster)?;
             }

@@ -9,9 +9,11 @@
 //!   restart.
 
 use std::ops::Bound;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use commands::clock::StoreTime;
+use commands::keyspace::expiry_in;
 use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
@@ -59,7 +61,7 @@ impl Default for Bounds {
 #[derive(Clone, Copy)]
 pub(crate) struct Moment<'a> {
     pub(crate) version: Version,
-    pub(crate) now_ms: u64,
+    pub(crate) now: StoreTime,
     pub(crate) local: &'a LocalState,
     /// Present only when the leader executes a request before it is in the log.
     pub(crate) scripts: Option<&'a dyn commands::Scripts>,
@@ -71,7 +73,7 @@ impl<'a> Moment<'a> {
             reader,
             version: self.version,
             database,
-            now_ms: self.now_ms,
+            now: self.now,
             // Use fixed limits, because those of the engines may differ between servers.
             limits: Limits::default(),
             scripts: self.scripts,
@@ -86,6 +88,8 @@ impl<'a> Moment<'a> {
 pub(crate) struct Decided {
     pub(crate) replies: Vec<Reply>,
     pub(crate) read_bytes: usize,
+    /// For a read outside of the log: the steady time from which all keys that it found expired are expired. 0 if there were none.
+    pub(crate) expired_from_ms: u64,
 }
 
 /// Executes a request that only reads and is not in the log. Stops early when the commands have read `bounds.read_by_reads` bytes, or when the
@@ -101,10 +105,12 @@ pub(crate) fn read(
 ) -> Result<Decided, MachineError> {
     let budget = Budget::new(bounds.read_by_one_read);
     let scanned = AtomicUsize::new(0);
+    let expired_from_ms = AtomicU64::new(0);
     let metered = Metered {
         reader,
         budget: &budget,
         scanned: Some(&scanned),
+        expired: Some((moment.now, &expired_from_ms)),
     };
     let read_bytes = || budget.read_bytes() + scanned.load(Ordering::Relaxed);
     let mut context = moment.context(&metered, Database::default());
@@ -133,6 +139,7 @@ pub(crate) fn read(
     Ok(Decided {
         replies,
         read_bytes: read_bytes(),
+        expired_from_ms: expired_from_ms.load(Ordering::Relaxed),
     })
 }
 
@@ -217,6 +224,7 @@ pub(crate) fn apply(
     Ok(Decided {
         replies,
         read_bytes: by_writes.read_bytes() + by_reads.read_bytes(),
+        expired_from_ms: 0,
     })
 }
 
@@ -236,6 +244,7 @@ fn execute(
         reader: context.reader,
         budget,
         scanned: None,
+        expired: None,
     };
     let reply = commands::execute(command, &Context { reader, ..context }, changes)?;
     // Gaps in a large value are not read from the engine, but they need memory and time too.
@@ -268,12 +277,14 @@ pub(crate) fn watch(
         reader,
         budget,
         scanned: None,
+        expired: None,
     };
     let mut replies = vec![Reply::OK; before.len()];
     replies.push(add(keys, &moment.context(&metered, database)));
     Some(Decided {
         replies,
         read_bytes: budget.read_bytes(),
+        expired_from_ms: 0,
     })
 }
 
@@ -346,6 +357,8 @@ struct Metered<'a> {
     budget: &'a Budget,
     /// If present, scans of keys count here and have no limit, so that KEYS works with many keys.
     scanned: Option<&'a AtomicUsize>,
+    /// If present: the time of the read, and the value for [`Decided::expired_from_ms`].
+    expired: Option<(StoreTime, &'a AtomicU64)>,
 }
 
 impl Reader for Metered<'_> {
@@ -353,6 +366,14 @@ impl Reader for Metered<'_> {
         self.budget.check()?;
         let value = self.reader.get(key)?;
         self.budget.take(value.as_ref().map_or(0, Bytes::len))?;
+        if let (Some((now, from_ms)), Some(value)) = (self.expired, &value)
+            && let Some(expiry) = expiry_in(key, value).filter(|&at| now.has_passed(at))
+        {
+            let steady_ms = now
+                .steady_ms
+                .saturating_add_signed(now.remaining_ms(expiry) + 1);
+            from_ms.fetch_max(steady_ms, Ordering::Relaxed);
+        }
         Ok(value)
     }
 

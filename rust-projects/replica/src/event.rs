@@ -10,6 +10,7 @@ use raft::{
 use wire::Reply;
 
 use crate::changes::{Changes, Lead};
+use crate::clock::ClockMessage;
 use crate::orders::{MembershipError, Order};
 use crate::record::{Request, RequestId};
 use crate::registry::{Member, Registry};
@@ -19,9 +20,9 @@ use crate::stopping::Stop;
 /// The current time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic time since a fixed origin of this server, for timeouts.
+    /// Monotonic time since a fixed origin of this server, for timeouts and TTLs.
     pub time: Time,
-    /// Wall clock in milliseconds since 1970, for the expiry of keys. It may be wrong, and may jump.
+    /// Wall clock in milliseconds since 1970. It may be wrong, and may jump.
     pub wall_ms: u64,
 }
 
@@ -112,6 +113,8 @@ pub enum PeerMessage {
         /// The reason why the request was not proposed.
         why: Refused,
     },
+    /// A message about the time. Needs cluster version 0.2.
+    Clock(ClockMessage),
     /// The sender's address and version.
     Announce(Member),
     /// The receiver was removed from the cluster.

@@ -80,7 +80,7 @@ impl Job {
         Ok(Self {
             view: machine.engine.snapshot()?,
             local: Arc::clone(&machine.local),
-            watches: machine.watches.copy(ids, own.moment(&machine.local).now_ms),
+            watches: machine.watches.copy(ids, own.moment(&machine.local).now),
             own,
             requests,
         })
@@ -100,7 +100,7 @@ impl Job {
                 let watches = watches::ids(request).unwrap_or_default();
                 let result = match watches
                     .iter()
-                    .all(|&id| self.watches.unchanged(id, moment.now_ms).is_some())
+                    .all(|&id| self.watches.unchanged(id, moment.now).is_some())
                 {
                     true => execute(request, &overlay, moment, &mut bytes),
                     false => Err(Reply::Null),
@@ -122,7 +122,7 @@ impl Job {
         }
         JobResult {
             base: self.own.applied,
-            stamp_ms: moment.now_ms,
+            stamp_ms: moment.now.steady_ms,
             executed,
         }
     }

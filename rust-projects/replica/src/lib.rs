@@ -38,6 +38,7 @@
 //! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` is the range of keys that
 //!   they are for.
 //! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows which watched keys have changed.
+//! - `clock` keeps the time by which keys expire.
 //! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
 //! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
@@ -46,6 +47,7 @@
 mod announce;
 mod chain;
 mod changes;
+mod clock;
 mod codec;
 mod decide;
 mod event;
@@ -69,10 +71,11 @@ mod upkeep;
 mod watches;
 
 pub use changes::{Changes, Lead};
+pub use clock::{ClockMessage, ClockRequest};
 pub use codec::Malformed;
 pub use event::{Actions, Answer, Client, Event, Now, PeerMessage, Settings};
 pub use job::{Job, JobResult};
-pub use machine::{FORMAT, MAX_TIME_STEP_MS, Machine, MachineError, StateEngine};
+pub use machine::{FORMAT, Machine, MachineError, StateEngine};
 pub use orders::{MAX_PROMOTION_LAG, MembershipError, Order};
 pub use record::{Request, RequestId, origin_of};
 pub use region::{Epoch, Region};

@@ -13,6 +13,7 @@
 use std::sync::Arc;
 
 use bytes::{BufMut, Bytes};
+use commands::clock::StoreTime;
 use commands::{LocalState, Overlay, Version, keyspace};
 use raft::{Configuration, Entry, Index, LogId, NodeId, Payload, SnapshotMeta};
 use storage::{Batch, Durability, Op, Reader, Snapshots};
@@ -41,9 +42,8 @@ pub(crate) const OWN_KEY: &[u8] = b"m";
 /// encoding do not change this number: they depend on [`Machine::version`].
 pub const FORMAT: u8 = 3;
 
-/// Maximum number of milliseconds by which one log entry advances the time in the replicated state. Without this limit, a leader whose clock is far
-/// ahead would let all keys expire at once.
-pub const MAX_TIME_STEP_MS: u64 = 600_000;
+/// Maximum number of milliseconds by which one log entry advances the time at cluster version 0.1.
+const MAX_TIME_STEP_MS: u64 = 600_000;
 /// Maximum number of expired keys that one log entry removes.
 const MAX_EXPIRED: usize = 1000;
 
@@ -110,8 +110,10 @@ pub(crate) struct MachineMetadata {
     pub(crate) applied: LogId,
     /// The configuration at the last applied entry.
     pub(crate) configuration: Configuration,
-    /// The time that is stored in the replicated state, in milliseconds since 1970. It comes from the leaders' clocks, and never decreases.
-    time_ms: u64,
+    /// The time at the last applied entry. Its steady time never decreases.
+    time: StoreTime,
+    /// See [`Machine::ahead_at_upgrade_ms`].
+    ahead_at_upgrade_ms: u64,
     /// Hash of all changes to the state so far.
     hash: u64,
     /// Index of the last applied log entry that compares the servers' hashes ([`Body::Check`]), and the value of `hash` at this entry.
@@ -209,10 +211,17 @@ impl Machine {
         &self.region
     }
 
-    /// Returns the time that is stored in the replicated state, in milliseconds since 1970. Keys whose expiry time is earlier do not exist any more.
+    /// Returns the time at the last applied entry. Keys whose expiry time is earlier do not exist any more.
     #[must_use]
-    pub fn time_ms(&self) -> u64 {
-        self.own.time_ms
+    pub fn time(&self) -> StoreTime {
+        self.own.time
+    }
+
+    /// Returns by how many milliseconds the time of the state was ahead of the leader's wall clock when the cluster left version 0.1. That version
+    /// used the wall clock for TiKV's clients, so their time continues as the steady time minus this number.
+    #[must_use]
+    pub fn ahead_at_upgrade_ms(&self) -> u64 {
+        self.own.ahead_at_upgrade_ms
     }
 
     /// Returns a hash of all changes to the state so far. It is equal on all servers that have applied the same entries.
@@ -230,12 +239,12 @@ impl Machine {
         self.own.sessions.was_applied(node, boot, sequence)
     }
 
-    /// Returns the time at which the next key expires, in milliseconds since 1970, or `None` if no key expires.
+    /// Returns the stored expiry time of the key that expires first, or `None` if no key expires.
     ///
     /// # Errors
     /// Errors of the engine.
-    pub fn next_expiry_ms(&self) -> Result<Option<u64>, MachineError> {
-        Ok(keyspace::next_expiry_ms(self.engine.latest())?)
+    pub(crate) fn next_expiry(&self) -> Result<Option<u64>, MachineError> {
+        Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
     /// Applies committed entries, of which the first must follow the last applied entry. Stops early once the commands have read and written
@@ -303,7 +312,7 @@ impl Machine {
         self.own.pass(record.stamp_ms);
         match record.body {
             Body::Advance => {
-                keyspace::expire_due(reader, self.own.time_ms, MAX_EXPIRED, batch)?;
+                keyspace::expire_due(reader, self.own.time, MAX_EXPIRED, batch)?;
             }
             Body::Check { at, noted } => {
                 let index = entry.id.index;
@@ -314,7 +323,12 @@ impl Machine {
                 }
                 self.own.noted = (index, self.own.hash);
             }
-            Body::Upgrade(version) => self.own.version = self.own.version.max(version),
+            Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
+            Body::ClockOffset(ms) => {
+                self.own.time.offset_ms = ms;
+                // `kvs-admin dump` needs the offset to convert expiry times.
+                self.own.time.save(batch);
+            }
             Body::Announce(node, member) => {
                 Arc::make_mut(&mut self.registry).announce(node, member, batch);
             }
@@ -390,17 +404,16 @@ impl Machine {
         Ok(())
     }
 
-    /// Executes a request that only reads, on the applied state. A large request gets only the replies to its first commands.
+    /// Executes a request that only reads, on the applied state at the time `now`. A large request gets only the replies to its first commands.
     ///
     /// # Errors
     /// Errors of the engine.
-    pub(crate) fn read(&self, request: &Request) -> Result<Decided, MachineError> {
-        decide::read(
-            request,
-            self.engine.latest(),
-            self.own.moment(&self.local),
-            self.bounds,
-        )
+    pub(crate) fn read(&self, request: &Request, now: StoreTime) -> Result<Decided, MachineError> {
+        let moment = Moment {
+            now,
+            ..self.own.moment(&self.local)
+        };
+        decide::read(request, self.engine.latest(), moment, self.bounds)
     }
 
     /// Creates a snapshot of the current state, to be sent to another server.
@@ -429,20 +442,26 @@ impl MachineMetadata {
     pub(crate) fn moment<'a>(&self, local: &'a LocalState) -> Moment<'a> {
         Moment {
             version: self.version,
-            now_ms: self.time_ms,
+            now: self.time,
             local,
             scripts: None,
         }
     }
 
-    /// Advances the time in the replicated state to the leader's clock, but by at most [`MAX_TIME_STEP_MS`]. The time never goes back. The first call
-    /// can advance it by any amount.
+    /// Advances the steady time to the time of a log entry.
     pub(crate) fn pass(&mut self, stamp_ms: u64) {
-        let limit = match self.time_ms {
-            0 => u64::MAX,
-            now => now.saturating_add(MAX_TIME_STEP_MS),
+        let limit = match (self.version, self.time.steady_ms) {
+            (Version::V0_1, now @ 1..) => now.saturating_add(MAX_TIME_STEP_MS),
+            _ => u64::MAX,
         };
-        self.time_ms = self.time_ms.max(stamp_ms.min(limit));
+        self.time.steady_ms = self.time.steady_ms.max(stamp_ms.min(limit));
+    }
+
+    fn upgrade(&mut self, version: Version, stamp_ms: u64) {
+        if self.version == Version::V0_1 && stamp_ms > 0 {
+            self.ahead_at_upgrade_ms = self.time.steady_ms.saturating_sub(stamp_ms);
+        }
+        self.version = self.version.max(version);
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
@@ -450,7 +469,7 @@ impl MachineMetadata {
         for number in [
             self.applied.term,
             self.applied.index,
-            self.time_ms,
+            self.time.steady_ms,
             self.hash,
             self.noted.0,
             self.noted.1,
@@ -459,23 +478,32 @@ impl MachineMetadata {
         }
         put_configuration(&mut out, &self.configuration);
         self.sessions.encode(&mut out);
+        if self.version >= Version::V0_2 {
+            out.put_i64_le(self.time.offset_ms);
+            out.put_u64_le(self.ahead_at_upgrade_ms);
+        }
         out
     }
 
     pub(crate) fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut decoder = Decoder(bytes);
-        let own = Self {
+        let mut own = Self {
             version: decode_version(decoder.u8()?)?,
             applied: LogId {
                 term: decoder.u64()?,
                 index: decoder.u64()?,
             },
-            time_ms: decoder.u64()?,
+            time: StoreTime::at(decoder.u64()?),
+            ahead_at_upgrade_ms: 0,
             hash: decoder.u64()?,
             noted: (decoder.u64()?, decoder.u64()?),
             configuration: configuration(&mut decoder)?,
             sessions: Sessions::decode(&mut decoder)?,
         };
+        if own.version >= Version::V0_2 {
+            own.time.offset_ms = decoder.u64()?.cast_signed();
+            own.ahead_at_upgrade_ms = decoder.u64()?;
+        }
         decoder.end()?;
         Ok(own)
     }

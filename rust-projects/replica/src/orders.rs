@@ -310,11 +310,17 @@ impl Replica {
 
     /// Returns the most suitable next leader: the voter with the longest log among those that responded recently.
     pub(crate) fn successor(&self) -> Option<NodeId> {
+        self.successor_among(|_| true)
+    }
+
+    /// Returns the most suitable next leader among the servers for which `is_candidate` returns true.
+    pub(crate) fn successor_among(&self, is_candidate: impl Fn(NodeId) -> bool) -> Option<NodeId> {
         let (voters, _) = self.members();
         let others = self.core.progress().filter(|peer| {
             peer.node != self.core.id() && voters.contains(&peer.node) && self.responds(peer)
         });
         others
+            .filter(|peer| is_candidate(peer.node))
             .max_by_key(|peer| (peer.matched, peer.heard))
             .map(|peer| peer.node)
     }

@@ -10,10 +10,14 @@
 //!
 //! A read that arrives while a question is open waits for the next question, because the answer may be older than the read.
 //! [`Replica::read_stale`] does not wait.
+//!
+//! A read uses the current time, which is later than the time of the last applied entry. If it finds a key that has expired in between, it waits
+//! for an entry with a later time. Otherwise a server whose clock is slightly behind, or an entry that is not committed yet, could still see the key.
 
 use std::cell::Cell;
 use std::sync::Arc;
 
+use commands::clock::StoreTime;
 use raft::{Index, Input, ReadState, Refused, Term, Time};
 use wire::Reply;
 
@@ -37,6 +41,8 @@ struct Waiting {
     client: Client,
     question: Question,
     given_up: Time,
+    /// The steady time at which the read was first executed. A repeated read keeps it, so that it does not wait for more and more keys.
+    executed_ms: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -126,19 +132,21 @@ impl Replica {
             client,
             question,
             given_up: self.now.time + self.settings.give_up,
+            executed_ms: None,
         });
     }
 
     /// Executes a request that only reads, at once and without asking the leader. The replies show the state that this server has applied, which may
     /// be outdated by any amount of time. Later calls never see an older state. A client sees each write that it sent to this server as soon as the
-    /// write is answered. Keys expire by the time in the replicated state, which does not advance while no entries are applied.
+    /// write is answered. Keys expire by this server's steady clock, even if the leader has extended their TTL in the meantime.
     ///
     /// A large request gets only the replies to its first commands, as in [`Answer::Replies`].
     ///
     /// # Errors
     /// After a [`MachineError`], this server must stop.
     pub fn read_stale(&self, request: &Request) -> Result<Vec<Reply>, MachineError> {
-        Ok(self.machine.read(request)?.replies)
+        let now = self.time().unwrap_or(self.machine.time());
+        Ok(self.machine.read(request, now)?.replies)
     }
 
     pub(crate) fn question_answered(&mut self, read: ReadState) {
@@ -206,16 +214,26 @@ impl Replica {
     }
 
     fn answer_ready(&mut self) -> Result<(), MachineError> {
+        let Some(now) = self.time() else {
+            return Ok(());
+        };
+        let applied_ms = self.machine.time().steady_ms;
         let applied = self.machine.applied().index;
         let max_bytes = self.settings.apply_bytes;
         let read_bytes = Cell::new(0);
         let mut ready = std::mem::take(&mut self.reads.ready);
         let is_next = |(index, _): &mut _| *index <= applied && read_bytes.get() < max_bytes;
-        for (_, waiting) in ready.extract_if(.., is_next) {
+        for (_, mut waiting) in ready.extract_if(.., is_next) {
             let answer = match waiting.question {
-                Question::Request(request) => {
-                    let decided = self.machine.read(&request)?;
+                Question::Request(ref request) => {
+                    let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
+                    let decided = self.machine.read(request, StoreTime { steady_ms, ..now })?;
                     read_bytes.update(|before| before + decided.read_bytes);
+                    if decided.expired_from_ms > applied_ms {
+                        waiting.executed_ms = Some(steady_ms);
+                        self.reads.ready.push((applied + 1, waiting));
+                        continue;
+                    }
                     Answer::Replies(decided.replies)
                 }
                 // The server is the leader in this `term`: `refuse_to_lead` has removed the questions about other terms.
@@ -226,6 +244,10 @@ impl Replica {
             };
             self.actions.answers.push((waiting.client, answer));
         }
+        if !self.reads.ready.is_empty() {
+            self.request_expiry();
+        }
+        ready.append(&mut self.reads.ready);
         self.reads.ready = ready;
         Ok(())
     }

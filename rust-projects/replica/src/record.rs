@@ -34,7 +34,7 @@ pub type Request = Vec<Vec<Bytes>>;
 /// The command in a log entry, with its time.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Record {
-    /// The leader's wall clock when it proposed this entry, in milliseconds since 1970.
+    /// The leader's steady time when it proposed this entry, in milliseconds; 0 if it did not know the time. At cluster version 0.1, its wall clock.
     pub(crate) stamp_ms: u64,
     pub(crate) body: Body,
 }
@@ -57,6 +57,8 @@ pub(crate) enum Body {
     Announce(NodeId, Member),
     /// Applies changes that a client computed from the leader's state.
     Changes(Changes),
+    /// Sets the difference between the Unix time and the steady time of the cluster, in milliseconds.
+    ClockOffset(i64),
     /// Applies the result of a client's request that the leader has executed.
     Executed(RequestId, Executed),
     /// Raises the cluster version.
@@ -69,6 +71,7 @@ const CHECK: u8 = 2;
 const ANNOUNCE: u8 = 3;
 const CHANGES: u8 = 4;
 const UPGRADE: u8 = 5;
+const CLOCK_OFFSET: u8 = 6;
 const EXECUTED: u8 = 8;
 
 const PUT: u8 = 0;
@@ -105,6 +108,10 @@ impl Record {
                 out.put_u8(CHANGES);
                 put_changes(&mut out, changes);
             }
+            Body::ClockOffset(ms) => {
+                out.put_u8(CLOCK_OFFSET);
+                out.put_i64_le(*ms);
+            }
             Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
         }
         out.into()
@@ -123,6 +130,7 @@ impl Record {
             ANNOUNCE => Body::Announce(decoder.u64()?, Member::decode(&mut decoder)?),
             EXECUTED => Body::Executed(origin(&mut decoder)?, executed(&mut decoder)?),
             CHANGES => Body::Changes(changes(&mut decoder)?),
+            CLOCK_OFFSET => Body::ClockOffset(decoder.u64()?.cast_signed()),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
             _ => return Err(Malformed),
         };
@@ -307,6 +315,7 @@ mod tests {
         let command = prop::collection::vec(argument, 0..4);
         prop_oneof![
             Just(Body::Advance),
+            any::<i64>().prop_map(Body::ClockOffset),
             Just(Body::Upgrade(Version::LATEST)),
             any::<[u64; 2]>().prop_map(|[at, noted]| Body::Check { at, noted }),
             (any::<u64>(), any::<u128>(), any::<u8>(), "[a-z]{0,9}").prop_map(

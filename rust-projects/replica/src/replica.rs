@@ -10,6 +10,7 @@ use raft::{
 
 use crate::announce::Announcement;
 use crate::changes::Decided;
+use crate::clock::Clocks;
 use crate::event::{Actions, Answer, Event, Now, PeerMessage, Settings};
 use crate::machine::{Machine, MachineError, StateEngine};
 use crate::orders::Pending;
@@ -62,6 +63,7 @@ pub enum OpenError {
 pub struct Replica {
     pub(crate) settings: Settings,
     pub(crate) now: Now,
+    pub(crate) clocks: Clocks,
     pub(crate) core: Core,
     pub(crate) machine: Machine,
     /// Number of times that this server has started, including the current start.
@@ -144,6 +146,7 @@ impl Replica {
             upkeep: Maintenance::new(applied.index, now.time),
             settings,
             now,
+            clocks: Clocks::default(),
             machine,
             boot,
             held: Vec::new(),
@@ -239,6 +242,7 @@ impl Replica {
                 attempt,
                 why,
             } => self.not_proposed(boot, sequence, attempt, why),
+            PeerMessage::Clock(message) => self.receive_clock_message(from, message),
             PeerMessage::Announce(member) => self.announced(from, member)?,
             PeerMessage::Removed => self.was_removed(),
         }
@@ -249,12 +253,13 @@ impl Replica {
     #[must_use]
     pub fn deadline(&self) -> Option<Time> {
         let applied = self.machine.applied().index;
-        if !self.to_apply.is_empty() || self.reads.is_ready(applied) {
+        if !self.to_apply.is_empty() || (self.reads.is_ready(applied) && self.time().is_some()) {
             return Some(self.now.time);
         }
         let orders = self.orders.iter().map(Pending::deadline).min();
         let all = [
             self.core.deadline(),
+            self.clock_deadline(),
             self.requests.deadline(),
             self.reads.deadline(),
             self.upkeep
@@ -286,6 +291,7 @@ impl Replica {
             self.announcement.try_again(self.now.time);
         }
         self.raise_version()?;
+        self.keep_time()?;
         self.retry_changes();
         self.retry_requests()?;
         self.retry_reads()?;

@@ -235,12 +235,18 @@ impl Replica {
         }
     }
 
-    /// Proposes a log entry for each element of `bodies`. The entries contain the current time of this server's wall clock.
+    /// Proposes a log entry for each element of `bodies`. The entries contain the current time. While this server does not know the time,
+    /// it refuses entries whose effect can depend on it.
     pub(crate) fn propose_records(
         &mut self,
         bodies: Vec<Body>,
     ) -> Result<Result<raft::LogId, Refused>, MachineError> {
-        let stamp_ms = self.now.wall_ms;
+        let needs_time = |body: &Body| !matches!(body, Body::Upgrade(_) | Body::Announce(..));
+        let stamp_ms = match self.entry_time() {
+            Some(time) => time.steady_ms,
+            None if bodies.iter().any(needs_time) => return Ok(Err(Refused::NotLeader(None))),
+            None => 0,
+        };
         let commands = bodies
             .into_iter()
             .map(|body| Record { stamp_ms, body }.encode());

@@ -159,6 +159,9 @@ impl Replica {
         if self.machine.applied() != self.core.last() {
             return Ok(());
         }
+        let Some(now) = self.entry_time() else {
+            return Ok(());
+        };
         if self.machine.version() < Version::V0_2 {
             // Every server replies to the scripts with an error. There are no watches yet.
             let requests = self.scripts.waiting.take(usize::MAX);
@@ -167,7 +170,7 @@ impl Replica {
         }
         let waiting = self.scripts.waiting.items.iter().take(MAX_JOB_REQUESTS);
         let requests = waiting.map(|(_, attempt, request)| (attempt.origin, request));
-        self.scripts.job = Some(Job::new(&self.machine, self.now.wall_ms, requests)?);
+        self.scripts.job = Some(Job::new(&self.machine, now.steady_ms, requests)?);
         self.scripts.phase = Phase::Running(self.core.last());
         Ok(())
     }

@@ -47,6 +47,11 @@ impl Maintenance {
         (is_leader && self.proposed <= applied).then_some(self.next_expiry_check)
     }
 
+    /// Sets the time of the next search for expired keys.
+    pub(crate) fn expire_at(&mut self, time: Time) {
+        self.next_expiry_check = time;
+    }
+
     pub(crate) fn applied(&mut self, entries: &[Entry]) {
         let bytes: usize = entries.iter().map(Entry::size).sum();
         self.unflushed_bytes += bytes;
@@ -95,8 +100,11 @@ impl Replica {
         }
         if self.upkeep.next_expiry_check <= self.now.time {
             self.upkeep.next_expiry_check = self.now.time + self.settings.expiry_interval;
-            let next = self.machine.next_expiry_ms()?;
-            if next.is_some_and(|next| next < self.now.wall_ms) {
+            let next = self.machine.next_expiry()?;
+            if next
+                .zip(self.entry_time())
+                .is_some_and(|(next, now)| now.has_passed(next))
+            {
                 self.propose_upkeep(Body::Advance)?;
             }
         }

@@ -10,6 +10,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use commands::clock::StoreTime;
 use commands::{Context, WatchTable, Watches};
 use raft::Index;
 use storage::Op;
@@ -91,17 +92,17 @@ impl KnownWatches {
     }
 
     /// Returns the watch if it is known, and none of its keys has changed or expired.
-    pub(crate) fn unchanged(&self, id: Index, now_ms: u64) -> Option<&Watches> {
+    pub(crate) fn unchanged(&self, id: Index, now: StoreTime) -> Option<&Watches> {
         self.by_id
             .get(&id)
-            .filter(|watches| watches.hold(&self.table, now_ms))
+            .filter(|watches| watches.hold(&self.table, now))
     }
 
     /// Returns a copy of those watches among `ids` whose keys are unchanged.
-    pub(crate) fn copy(&self, ids: impl Iterator<Item = Index>, now_ms: u64) -> Self {
+    pub(crate) fn copy(&self, ids: impl Iterator<Item = Index>, now: StoreTime) -> Self {
         let mut copy = Self::default();
         for id in ids {
-            if let Some(watches) = self.unchanged(id, now_ms) {
+            if let Some(watches) = self.unchanged(id, now) {
                 let watches = watches.copy_into(&mut copy.table);
                 copy.insert(id, watches);
             }

@@ -42,7 +42,7 @@ fn isolated_follower_answers_stale_but_not_linearizable_reads() {
 }
 
 #[test]
-fn keys_do_not_expire_on_an_isolated_follower() {
+fn key_expires_for_stale_reads_without_a_leader() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
     cluster.write(leader, "SET key value PX 1000");
@@ -51,16 +51,8 @@ fn keys_do_not_expire_on_an_isolated_follower() {
         cluster.read_stale(follower, "GET key"),
         Reply::bulk("value")
     );
-    // The follower's clock advances, but the time in the replicated state does not, because the follower has no leader.
     cluster.cut_off.insert(follower);
-    cluster.pass(2000);
-    assert_eq!(
-        cluster.read_stale(follower, "GET key"),
-        Reply::bulk("value")
-    );
-    assert_eq!(cluster.read_stale(leader, "GET key"), Reply::Null);
-    cluster.cut_off.clear();
-    cluster.pass(1000);
+    cluster.pass(510);
     assert_eq!(cluster.read_stale(follower, "GET key"), Reply::Null);
 }
 

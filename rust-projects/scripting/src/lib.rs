@@ -149,7 +149,7 @@ impl Interpreter {
         };
         let calls = Calls::new(context, script.is_read_only || name.ends_with(b"_RO"));
         self.runs.update(|runs| runs + 1);
-        let seed = context.now_ms.rotate_left(20) ^ self.runs.get();
+        let seed = context.now.steady_ms.rotate_left(20) ^ self.runs.get();
         let (reply, changes) =
             self.in_sandbox(|sandbox| sandbox.run(&script, [keys, values], seed, calls))?;
         if !is_cached {

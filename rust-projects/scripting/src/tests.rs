@@ -37,7 +37,7 @@ impl Store {
         let context = Context {
             reader: &self.engine,
             version: Version::LATEST,
-            now_ms: 1,
+            now: commands::clock::StoreTime::at(1),
             limits: Limits::default(),
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,

@@ -2,6 +2,7 @@
 
 mod client;
 mod client_memory;
+mod clock;
 mod console;
 mod nodes;
 mod ports;
@@ -18,6 +19,7 @@ use std::process::{Command, ExitCode};
 
 pub use client::{ask, call, connect, http_get, leader};
 pub use client_memory::{check_client_memory_budget, info_number};
+pub use clock::FakeClock;
 pub use console::{matches, session, skip, stderr, stdout};
 pub use nodes::{Place, node_command};
 pub use ports::{free_addrs, free_ports};

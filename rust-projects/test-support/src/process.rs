@@ -119,6 +119,7 @@ impl Process {
         };
         // Ignore errors, because the program may have ended in the meantime.
         let _ = child.kill();
+        crate::clock::remove_files_of(child.id());
         child.wait().is_ok()
     }
 

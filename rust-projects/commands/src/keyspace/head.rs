@@ -6,7 +6,8 @@ use bytes::{Buf, Bytes};
 use storage::{Batch, Reader, Usage};
 
 use super::chunks::Chunks;
-use super::{Column, Database, TIME_BYTES, counted_bytes, is_due};
+use super::{Column, Database, TIME_BYTES, counted_bytes};
+use crate::clock::StoreTime;
 use crate::{Error, Result};
 
 const FLAG_EXPIRES: u8 = 1;
@@ -26,7 +27,7 @@ pub struct Value {
 impl Value {
     /// Returns whether the value has expired at `now_ms`.
     pub fn is_expired(&self, now_ms: u64) -> bool {
-        self.expires_at_ms.is_some_and(|at| is_due(at, now_ms))
+        self.expires_at_ms.is_some_and(|at| now_ms > at)
     }
 
     /// Decodes `envelope`, a result of [`encode`]. Only error messages use `key`.
@@ -57,6 +58,13 @@ fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value
     Ok((flags, value))
 }
 
+/// Returns the stored expiry time in a record of the engine, or `None` if the record is not the head of a key that expires.
+pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
+    let (flags, mut rest) = record.split_first()?;
+    let expires = flags & FLAG_EXPIRES != 0 && Database::of_value_key(engine_key).is_some();
+    rest.try_get_u64().ok().filter(|_| expires)
+}
+
 fn truncated(key: &[u8], len: usize) -> Error {
     let key = String::from_utf8_lossy(key).into_owned();
     Error::TruncatedValue { key, len }
@@ -77,7 +85,7 @@ fn encode_with(flags: u8, content: &[u8], expires_at_ms: Option<u64>) -> Bytes {
 /// The main record of a key.
 #[derive(Debug, Clone)]
 pub(crate) struct Head {
-    /// Expiry time in milliseconds since 1970; `None` if the value does not expire.
+    /// Stored expiry time, for [`StoreTime::remaining_ms`]; `None` if the value does not expire.
     pub(crate) expires_at_ms: Option<u64>,
     pub(crate) content: Content,
 }
@@ -130,8 +138,8 @@ impl Head {
         }
     }
 
-    pub(crate) fn is_expired(&self, now_ms: u64) -> bool {
-        self.expires_at_ms.is_some_and(|at| is_due(at, now_ms))
+    pub(crate) fn is_expired(&self, now: StoreTime) -> bool {
+        self.expires_at_ms.is_some_and(|at| now.has_passed(at))
     }
 
     /// Returns the length of the value in bytes.

@@ -15,6 +15,8 @@
 //! The content of a head is the value itself. For a large value (`flags & 2`), it is three `u64`: the id of the chunks, the length of the value, and
 //! the total length of the chunks. The column `large` lists the keys of these values. The engine key `0xc0` holds the next unused id.
 //!
+//! If the highest bit of `expires_at_ms` is set, the other bits are a Unix time. Otherwise they are a [steady time](crate::clock).
+//!
 //! # What it guarantees
 //!
 //! Each change of a key writes or deletes its head. The *extra records* of a key, which are those in the other three columns, change in the same
@@ -37,12 +39,13 @@ pub(crate) use chunks::CHUNK_BYTES;
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use head::{Content, Head};
-pub use head::{Value, encode};
+pub use head::{Value, encode, expiry_in};
 pub(crate) use slot::Slot;
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
-pub use sweep::{Swept, expire_due, next_expiry_ms};
+pub use sweep::{Swept, expire_due, next_expiry};
 
 use crate::Result;
+use crate::clock::StoreTime;
 
 /// Maximum difference in length between an engine key and the user's key, in bytes.
 pub const KEY_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
@@ -57,7 +60,7 @@ const RECORD_OVERHEAD_BYTES: u64 = 64;
 /// Maximum number of expired keys that a count examines, so that it is fast even if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
-/// Returns the value of `key` unless it has expired at `now_ms`.
+/// Returns the value of `key` unless it has expired at `now`.
 ///
 /// # Errors
 /// Reading failed, or the value has an unknown format.
@@ -65,14 +68,14 @@ pub fn get(
     reader: &dyn Reader,
     database: Database,
     key: &[u8],
-    now_ms: u64,
+    now: StoreTime,
 ) -> Result<Option<Value>> {
     let head = Head::read(reader, database, key)?;
-    let Some(head) = head.filter(|head| !head.is_expired(now_ms)) else {
+    let Some(head) = head.filter(|head| !head.is_expired(now)) else {
         return Ok(None);
     };
     Ok(Some(Value {
-        expires_at_ms: head.expires_at_ms,
+        expires_at_ms: head.expires_at_ms.map(|at| now.expiry_unix_ms(at)),
         payload: head.into_payload(reader, key)?,
     }))
 }
@@ -94,6 +97,7 @@ pub fn owns(engine_key: &[u8]) -> bool {
     Database::split(engine_key).is_some()
         || engine_key == NEXT_ID_KEY
         || engine_key.first() == Some(&SCRIPT_COLUMN)
+        || engine_key == crate::clock::CLOCK_KEY
 }
 
 /// Removes the keys of the databases 1 to 15, and all chunks.
@@ -153,21 +157,21 @@ impl KeyCount {
     }
 }
 
-/// Returns the number of keys at `now_ms` in each database that is not empty.
+/// Returns the number of keys at `now` in each database that is not empty.
 ///
 /// # Errors
 /// Reading failed, or a value or an expiry entry has an unknown format.
-pub fn counts(reader: &dyn Reader, now_ms: u64) -> Result<Vec<KeyCount>> {
+pub fn counts(reader: &dyn Reader, now: StoreTime) -> Result<Vec<KeyCount>> {
     Database::all()
-        .map(|database| count(reader, database, now_ms))
+        .map(|database| count(reader, database, now))
         .filter(|count| !matches!(count, Ok(KeyCount { keys: 0, .. })))
         .collect()
 }
 
-pub(crate) fn count(reader: &dyn Reader, database: Database, now_ms: u64) -> Result<KeyCount> {
+pub(crate) fn count(reader: &dyn Reader, database: Database, now: StoreTime) -> Result<KeyCount> {
     let mut keys = reader.usage(database.column(Column::Heads))?.keys;
     let mut entries = reader.usage(database.column(Column::Expiry))?.keys;
-    for entry in ExpiryEntry::before(reader, database, now_ms).take(MAX_EXPIRED_IN_COUNT) {
+    for entry in ExpiryEntry::due(reader, database, now).take(MAX_EXPIRED_IN_COUNT) {
         // Other threads may write between these reads, so the differences can be negative.
         keys = keys.saturating_sub(u64::from(entry?.head(reader)?.is_some()));
         entries = entries.saturating_sub(1);
@@ -177,9 +181,4 @@ pub(crate) fn count(reader: &dyn Reader, database: Database, now_ms: u64) -> Res
         keys,
         expiring: entries.min(keys),
     })
-}
-
-/// Returns whether a value with this expiry time has expired at `now_ms`.
-pub(crate) fn is_due(expires_at_ms: u64, now_ms: u64) -> bool {
-    now_ms > expires_at_ms
 }

@@ -49,7 +49,7 @@ impl<'a> Slot<'a> {
     pub(crate) fn head(&self) -> Option<&Head> {
         self.stored
             .as_ref()
-            .filter(|head| !head.is_expired(self.context.now_ms))
+            .filter(|head| !head.is_expired(self.context.now))
     }
 
     /// Returns whether a head was read, even an expired one.
@@ -74,7 +74,7 @@ impl<'a> Slot<'a> {
         expires_at_ms: Option<u64>,
     ) -> Result<()> {
         self.remove_extra_records(batch)?;
-        if expires_at_ms.is_some_and(|at| super::is_due(at, self.context.now_ms)) {
+        if expires_at_ms.is_some_and(|at| self.context.now.has_passed(at)) {
             batch.delete(self.value_key());
         } else if self.needs_chunks(payload.len(), CHUNK_BYTES) {
             let content = Content::Chunks(self.create_chunks(batch, payload)?);

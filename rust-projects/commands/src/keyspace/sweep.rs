@@ -1,11 +1,13 @@
 //! Finds and removes expired keys.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 
 use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, KeyRange, Reader};
 
 use super::{Column, Database, Head};
+use crate::clock::{ABSOLUTE, StoreTime};
 use crate::{Error, Result};
 
 /// Numbers of entries and keys that [`expire_due`] removed.
@@ -24,13 +26,13 @@ pub struct Swept {
 /// Reading failed, or a value or an expiry entry has an unknown format.
 pub fn expire_due(
     reader: &dyn Reader,
-    now_ms: u64,
+    now: StoreTime,
     limit: usize,
     batch: &mut Batch,
 ) -> Result<Swept> {
     let mut swept = Swept::default();
     let mut removals = Batch::new();
-    for entry in ExpiryEntry::all_before(reader, now_ms)?.take(limit) {
+    for entry in ExpiryEntry::merged(reader, now, passed_times(now))?.take(limit) {
         let entry = entry?;
         if let Some(head) = entry.head(reader)? {
             head.remove(reader, entry.database, &entry.key, &mut removals)?;
@@ -44,12 +46,12 @@ pub fn expire_due(
     Ok(swept)
 }
 
-/// Returns the earliest expiry time in all databases, in milliseconds since 1970, or `None` if no key expires.
+/// Returns the stored expiry time of the key that expires first in all databases, or `None` if no key expires.
 ///
 /// # Errors
 /// Reading failed, or an expiry entry has an unknown format.
-pub fn next_expiry_ms(reader: &dyn Reader) -> Result<Option<u64>> {
-    let first = ExpiryEntry::all_before(reader, u64::MAX)?.next();
+pub fn next_expiry(reader: &dyn Reader, now: StoreTime) -> Result<Option<u64>> {
+    let first = ExpiryEntry::all(reader, now)?.next();
     Ok(first.transpose()?.map(|entry| entry.at_ms))
 }
 
@@ -57,16 +59,21 @@ pub fn next_expiry_ms(reader: &dyn Reader) -> Result<Option<u64>> {
 pub(crate) fn expired_keys(
     reader: &dyn Reader,
     database: Database,
-    now_ms: u64,
+    now: StoreTime,
 ) -> Result<BTreeSet<Bytes>> {
     let mut keys = BTreeSet::new();
-    for entry in ExpiryEntry::before(reader, database, now_ms) {
+    for entry in ExpiryEntry::due(reader, database, now) {
         let entry = entry?;
         if entry.head(reader)?.is_some() {
             keys.insert(entry.key);
         }
     }
     Ok(keys)
+}
+
+/// Returns the stored expiry times that have passed: the relative ones, and the absolute ones.
+fn passed_times(now: StoreTime) -> [Range<u64>; 2] {
+    [0..now.steady_ms, ABSOLUTE..(ABSOLUTE | now.unix_ms())]
 }
 
 /// A record of the column `expiry`.
@@ -77,14 +84,25 @@ pub(crate) struct ExpiryEntry {
 }
 
 impl ExpiryEntry {
-    /// Returns the entries of `database` with a time before `end_ms`, the earliest first.
-    pub(super) fn before(
+    /// Returns the entries of `database` whose time has passed.
+    pub(super) fn due(
         reader: &dyn Reader,
         database: Database,
-        end_ms: u64,
+        now: StoreTime,
     ) -> impl Iterator<Item = Result<Self>> {
-        let start = vec![database.column(Column::Expiry)];
-        let range = KeyRange::half_open(start, database.expiry_key(end_ms, b""));
+        passed_times(now)
+            .into_iter()
+            .flat_map(move |times| Self::within(reader, database, times))
+    }
+
+    /// Returns the entries of `database` with a stored time in `times`, in order.
+    fn within(
+        reader: &dyn Reader,
+        database: Database,
+        times: Range<u64>,
+    ) -> impl Iterator<Item = Result<Self>> {
+        let bound = |at| database.expiry_key(at, b"");
+        let range = KeyRange::half_open(bound(times.start), bound(times.end));
         reader
             .scan_keys(&range, Direction::Forward)
             .map(move |entry| {
@@ -102,10 +120,19 @@ impl ExpiryEntry {
             })
     }
 
-    /// Returns the entries of all databases with a time before `end_ms`, the earliest first.
-    pub(crate) fn all_before(
+    /// Returns the entries of all databases, the earliest first.
+    pub(crate) fn all(
         reader: &dyn Reader,
-        end_ms: u64,
+        now: StoreTime,
+    ) -> Result<impl Iterator<Item = Result<Self>>> {
+        Self::merged(reader, now, [0..ABSOLUTE, ABSOLUTE..u64::MAX])
+    }
+
+    /// Returns the entries of all databases whose stored time is in one of `ranges`, the earliest first.
+    fn merged(
+        reader: &dyn Reader,
+        now: StoreTime,
+        ranges: [Range<u64>; 2],
     ) -> Result<impl Iterator<Item = Result<Self>>> {
         // Most servers use only the first databases, so find the last one that has an entry.
         let columns = KeyRange::half_open(vec![Column::Expiry as u8], vec![Column::Chunks as u8]);
@@ -116,15 +143,17 @@ impl ExpiryEntry {
         let last = last.and_then(|entry| Some(Database::split(&entry)?.0));
         let mut lists: Vec<_> = Database::all()
             .take_while(|&database| database <= last.unwrap_or_default())
-            .map(|database| Self::before(reader, database, end_ms).peekable())
+            .flat_map(|database| ranges.clone().map(|times| (database, times)))
+            .map(|(database, times)| Self::within(reader, database, times).peekable())
             .collect();
         Ok(std::iter::from_fn(move || {
             let firsts = lists.iter_mut().filter_map(|list| {
                 // An error counts as the earliest entry.
-                let at_ms = list.peek()?.as_ref().map_or(0, |entry| entry.at_ms);
-                Some((at_ms, list))
+                let first = list.peek()?.as_ref();
+                let remaining_ms = first.map_or(i64::MIN, |entry| now.remaining_ms(entry.at_ms));
+                Some((remaining_ms, list))
             });
-            firsts.min_by_key(|(at_ms, _)| *at_ms)?.1.next()
+            firsts.min_by_key(|(ms, _)| *ms)?.1.next()
         }))
     }
 

@@ -114,7 +114,7 @@ impl Session {
         requests: &[Vec<Bytes>],
         env: &mut SessionContext<'_>,
     ) -> Result<Reply> {
-        let holds = self.watches.hold(env.watches, env.context.now_ms);
+        let holds = self.watches.hold(env.watches, env.context.now);
         self.watches.clear(env.watches);
         if !holds {
             return Ok(Reply::NullArray);

@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
+use commands::clock::StoreTime;
 use commands::{
     Connections, Context, Decision, LocalState, ServerInfo, Session, SessionContext, WatchTable,
     keyspace,
@@ -119,6 +120,11 @@ pub(crate) fn play(script: &str) -> String {
 }
 
 impl World {
+    /// Returns a time whose steady time differs from its Unix time, so that a command that confuses them fails.
+    fn now(&self) -> StoreTime {
+        StoreTime::at(self.now_ms + 7777).with_unix_ms(self.now_ms)
+    }
+
     fn direct(&mut self, directive: &str) -> String {
         match directive.split_once(' ').unwrap_or((directive, "")) {
             ("sweep", "") => return self.sweep(),
@@ -144,7 +150,7 @@ impl World {
 
     fn sweep(&mut self) -> String {
         let mut batch = Batch::new();
-        let swept = keyspace::expire_due(&self.data, self.now_ms, 1000, &mut batch).unwrap();
+        let swept = keyspace::expire_due(&self.data, self.now(), 1000, &mut batch).unwrap();
         self.data.write(&batch).unwrap();
         format!("  {} entries, {} keys\n", swept.entries, swept.keys)
     }
@@ -158,12 +164,13 @@ impl World {
         };
         let args = parse(&request.replace("$cursor", &self.cursor));
         let mut batch = Batch::new();
+        let now = self.now();
         let session = self.sessions.entry(id).or_insert_with(|| Session::new(id));
         let mut env = SessionContext {
             context: Context {
                 reader: &self.data,
                 version: commands::Version::LATEST,
-                now_ms: self.now_ms,
+                now,
                 limits: self.limits,
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,

@@ -1,6 +1,7 @@
 //! A store in memory that executes commands without a session.
 
 use bytes::Bytes;
+use commands::clock::StoreTime;
 use commands::{Command, Context, Database, LocalState, Version, execute, keyspace};
 use storage::{Batch, Engine, Limits, MemoryEngine, Reader};
 use wire::Reply;
@@ -42,7 +43,7 @@ impl Store {
         let context = Context {
             reader,
             version: self.version,
-            now_ms: self.now_ms,
+            now: StoreTime::at(self.now_ms),
             scripts: None,
             limits: Limits::default(),
             max_reply_bytes: usize::MAX,
@@ -71,7 +72,7 @@ impl Store {
     /// Removes up to `limit` expired keys, and returns the changes.
     pub(crate) fn sweep(&self, limit: usize) -> Batch {
         let mut batch = Batch::new();
-        keyspace::expire_due(&self.data, self.now_ms, limit, &mut batch).unwrap();
+        keyspace::expire_due(&self.data, StoreTime::at(self.now_ms), limit, &mut batch).unwrap();
         self.data.write(&batch).unwrap();
         batch
     }

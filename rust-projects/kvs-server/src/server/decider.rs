@@ -7,9 +7,10 @@
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use bytes::Bytes;
+use commands::clock::StoreTime;
 use commands::{
     Context, Decision, LocalState, Scripts, ServerInfo, Session, SessionContext, WatchTable,
     keyspace,
@@ -18,6 +19,7 @@ use scripting::Interpreter;
 use storage::{Batch, Durability, Limits, Seq};
 use wire::Protocol;
 
+use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
 use super::pending::{Pending, View};
@@ -39,8 +41,7 @@ struct State {
     batch: Batch,
     /// Changes of earlier commands that are not submitted to the engine yet, and the replies that wait for their submission.
     pending: RefCell<Pending>,
-    /// The latest time at which a command was executed, in milliseconds since 1970. It stays the same if the system clock is set back.
-    now_ms: u64,
+    time: ClockUpdater,
 }
 
 impl Executor {
@@ -51,7 +52,6 @@ impl Executor {
         config: &Config,
     ) -> commands::Result<Self> {
         let engine_limits = engine.limits();
-        let now_ms = wall_clock_ms();
         Ok(Self {
             limits: Limits {
                 value_bytes: engine_limits
@@ -66,7 +66,7 @@ impl Executor {
                 local: LocalState::load(engine.latest())?,
                 batch: Batch::new(),
                 pending: RefCell::default(),
-                now_ms,
+                time: ClockUpdater::resume(engine.latest())?,
             }),
             engine,
             committer,
@@ -76,15 +76,28 @@ impl Executor {
     /// Starts to execute the requests of a connection that have arrived together: locks the state, and reads the clock once for all of them.
     pub(crate) fn burst(&self) -> Pipeline<'_> {
         let mut state = self.lock();
-        // If the clock was set back, keep the later time, so that expired keys stay expired.
-        state.now_ms = state.now_ms.max(wall_clock_ms());
         state.pending.get_mut().clear();
         Pipeline {
             decider: self,
+            now: state.time.clock.now(),
             has_failed: self.committer.has_failed(),
             read_bytes: AtomicUsize::new(0),
             script_time: Duration::ZERO,
             state,
+        }
+    }
+
+    pub(crate) fn clock(&self) -> Arc<Clock> {
+        Arc::clone(&self.lock().time.clock)
+    }
+
+    /// Compares the server's time with the wall clock, and saves it if necessary.
+    pub(crate) fn keep_time(&self) {
+        let time = &mut self.lock().time;
+        time.follow_wall_clock();
+        // The next call tries again. Writes of clients report a full or failed disk.
+        if let Err(error) = time.save(&*self.engine) {
+            tracing::debug!(%error, "cannot save the time");
         }
     }
 
@@ -111,6 +124,7 @@ pub(crate) enum AfterReply {
 /// The execution of requests that have arrived together. It locks the state until it ends, and uses the same time for all requests.
 pub(crate) struct Pipeline<'a> {
     decider: &'a Executor,
+    now: StoreTime,
     state: MutexGuard<'a, State>,
     /// True after a failed commit. The engine then refuses writes, and reads must not return changes that were never acknowledged.
     has_failed: bool,
@@ -148,7 +162,7 @@ impl Pipeline<'_> {
             context: Context {
                 reader: &view,
                 version: commands::Version::LATEST,
-                now_ms: state.now_ms,
+                now: self.now,
                 limits: self.decider.limits,
                 scripts: Some(&state.scripts),
                 max_reply_bytes: self.decider.max_reply_bytes,
@@ -191,7 +205,7 @@ impl Pipeline<'_> {
             return Ok((false, 0));
         }
         let engine = &*self.decider.engine;
-        let swept = keyspace::expire_due(engine.latest(), state.now_ms, limit, &mut state.batch)?;
+        let swept = keyspace::expire_due(engine.latest(), self.now, limit, &mut state.batch)?;
         if state.batch.is_empty() {
             return Ok((false, 0));
         }
@@ -214,11 +228,4 @@ impl Pipeline<'_> {
             self.decider.engine.applied()
         }
     }
-}
-
-pub(crate) fn wall_clock_ms() -> u64 {
-    let since_1970 = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX)
 }

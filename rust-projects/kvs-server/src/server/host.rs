@@ -7,11 +7,12 @@ use resp_server::prometheus::Counter;
 use resp_server::{Clients, Info, REDIS_VERSION};
 use storage::Durability;
 
+use super::clock::Clock;
 use super::committer::Committer;
 use super::config::{Config, sync_name};
-use super::decider::wall_clock_ms;
 
 pub(crate) struct ServerHost {
+    pub(crate) clock: Arc<Clock>,
     pub(crate) config: Config,
     pub(crate) clients: Arc<Clients>,
     pub(crate) engine: Arc<dyn Durability>,
@@ -40,7 +41,7 @@ impl ServerHost {
     }
 
     fn keyspace(&self, info: &mut Info<'_>) {
-        match keyspace::counts(self.engine.latest(), wall_clock_ms()) {
+        match keyspace::counts(self.engine.latest(), self.clock.now()) {
             Ok(counts) => {
                 for count in counts {
                     let (name, value) = count.info_field();
@@ -62,6 +63,7 @@ impl ServerInfo for ServerHost {
         info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
         info.set("Server", "engine", self.engine.kind());
         info.set("Server", "io_threads", self.config.threads);
+        info.set("Server", "clock_skew_ms", self.clock.skew_ms());
         info.set("Stats", "expired_keys", self.expired_keys.get());
         info.set("Replication", "connected_slaves", 0);
         self.persistence(&mut info);

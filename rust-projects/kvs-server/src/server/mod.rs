@@ -3,6 +3,7 @@
 //! [`resp_server`] serves the connections, `decider` executes the requests one after another, and `committer` makes them durable in groups. After
 //! SIGTERM or Ctrl-C, each connection finishes its current requests. Then the engine commits, syncs and closes.
 
+mod clock;
 mod committer;
 mod config;
 mod decider;
@@ -191,10 +192,13 @@ fn share(
     addr: SocketAddr,
 ) -> commands::Result<Arc<Shared>> {
     let clients = Clients::new(config.for_connections(addr.port()), Arc::default());
+    let decider = Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?;
+    let clock = decider.clock();
     Ok(Arc::new(Shared {
-        decider: Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?,
+        decider,
         committer: Arc::clone(committer),
         host: ServerHost {
+            clock,
             config,
             clients: Arc::new(clients),
             engine: opened.engine,
@@ -212,6 +216,7 @@ async fn expire(shared: Arc<Shared>) {
     let mut is_failing = false;
     loop {
         ticks.tick().await;
+        shared.decider.keep_time();
         loop {
             let swept = shared.decider.burst().expire(EXPIRE_SLICE);
             match swept {

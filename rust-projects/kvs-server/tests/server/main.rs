@@ -4,6 +4,7 @@
 
 mod bad_input;
 mod client;
+mod clock;
 mod command_line;
 mod data_set;
 mod durability;

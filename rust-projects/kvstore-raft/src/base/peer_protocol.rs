@@ -1,12 +1,14 @@
 //! Converts the messages that nodes exchange to protobuf and back.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use proto::peer as pb;
 use raft::{
     Appended, Configuration, Entry, Envelope, LogId, Message, NodeId, Payload, Refused,
     SnapshotMeta,
 };
-use replica::{Member, PeerMessage, RequestId};
+use replica::{ClockMessage, ClockRequest, Member, PeerMessage, RequestId};
 
 /// The error that a field of a message is missing or invalid. Contains the name of the field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -56,6 +58,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
                 node,
             })
         }
+        PeerMessage::Clock(message) => encode_clock(message),
         PeerMessage::Announce(member) => pb::message::Body::Announce(pb::Announce {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -116,6 +119,15 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
                 }
             },
         },
+        pb::message::Body::ClockRequest(request) => {
+            PeerMessage::Clock(ClockMessage::Request(decode_clock_request(request)))
+        }
+        pb::message::Body::ClockReply(reply) => PeerMessage::Clock(ClockMessage::Reply {
+            request: decode_clock_request(reply.request.ok_or(Incomplete("request"))?),
+            wall_ms: reply.wall_ms,
+            steady_ms: reply.steady_ms,
+        }),
+        pb::message::Body::Expire(_) => PeerMessage::Clock(ClockMessage::Expire),
         pb::message::Body::Announce(member) => PeerMessage::Announce(checked_member(Member {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -179,6 +191,33 @@ fn encode_refusal(why: Refused) -> (pb::Refusal, NodeId) {
         Refused::NotLeader(leader) => (pb::Refusal::NotLeader, leader.unwrap_or(0)),
         // A forwarded request never fails with these errors. Only operators' commands do.
         Refused::Change(_) | Refused::NotAVoter(_) => (pb::Refusal::Unspecified, 0),
+    }
+}
+
+fn encode_clock(message: ClockMessage) -> pb::message::Body {
+    let encode_request = |request: ClockRequest| pb::ClockRequest {
+        boot: request.boot,
+        sent_us: u64::try_from(request.sent.as_micros()).unwrap_or(u64::MAX),
+    };
+    match message {
+        ClockMessage::Request(request) => pb::message::Body::ClockRequest(encode_request(request)),
+        ClockMessage::Reply {
+            request,
+            wall_ms,
+            steady_ms,
+        } => pb::message::Body::ClockReply(pb::ClockReply {
+            request: Some(encode_request(request)),
+            wall_ms,
+            steady_ms,
+        }),
+        ClockMessage::Expire => pb::message::Body::Expire(pb::Expire {}),
+    }
+}
+
+fn decode_clock_request(request: pb::ClockRequest) -> ClockRequest {
+    ClockRequest {
+        boot: request.boot,
+        sent: Duration::from_micros(request.sent_us),
     }
 }
 

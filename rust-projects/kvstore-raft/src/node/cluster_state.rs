@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Instant;
 
+use commands::clock::SteadyClock;
 use raft::{NodeId, Term};
 use replica::{Region, Registry};
 use tokio::sync::watch;
@@ -38,6 +40,25 @@ pub(crate) struct Leadership {
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) region: Arc<Region>,
+    /// `None` while the replica has no steady clock.
+    pub(crate) clock: Option<TikvClock>,
+}
+
+/// The clock for timestamps and for the TTLs of TiKV's clients. Jumps of the wall clock do not affect it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct TikvClock {
+    pub(crate) steady: SteadyClock,
+    /// The origin of the monotonic time for `steady`.
+    pub(crate) started: Instant,
+    /// See [`replica::Machine::ahead_at_upgrade_ms`].
+    pub(crate) ahead_at_upgrade_ms: u64,
+}
+
+impl TikvClock {
+    pub(crate) fn now_ms(self) -> u64 {
+        let steady_ms = self.steady.read(self.started.elapsed());
+        steady_ms.saturating_sub(self.ahead_at_upgrade_ms)
+    }
 }
 
 /// Shared access to a [`ClusterState`]. Tasks can read the state, change it, and wait for changes.

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use commands::clock::MAX_SKEW_MS;
 use raft::{Configuration, Core, Index, NodeId, Role, SnapshotMeta, Term};
 
 use crate::base::metrics::Metrics;
@@ -36,6 +37,7 @@ pub(crate) struct Observer {
     /// The last known leader and its term.
     led: Option<(Term, NodeId)>,
     members: Configuration,
+    is_clock_wrong: bool,
 }
 
 impl Observer {
@@ -46,6 +48,7 @@ impl Observer {
             led: seen.leader.map(|leader| (seen.term, leader)),
             members: core.configuration().1.clone(),
             seen,
+            is_clock_wrong: false,
         }
     }
 
@@ -68,6 +71,21 @@ impl Observer {
             );
         }
         self.election(core.id(), before, now);
+    }
+
+    /// Logs when this node's wall clock becomes wrong, and when it is right again.
+    pub(crate) fn check_clock(&mut self, skew_ms: Option<i64>) {
+        let Some(skew_ms) = skew_ms else { return };
+        if !self.is_clock_wrong && skew_ms.unsigned_abs() > MAX_SKEW_MS {
+            self.is_clock_wrong = true;
+            tracing::warn!(
+                skew_ms,
+                "the clock of this node differs from the time of the cluster: check its time synchronization (NTP)"
+            );
+        } else if self.is_clock_wrong && skew_ms.unsigned_abs() < MAX_SKEW_MS / 2 {
+            self.is_clock_wrong = false;
+            tracing::info!("the clock of this node agrees with the time of the cluster again");
+        }
     }
 
     /// Logs and counts that a snapshot from the leader has replaced this node's state.

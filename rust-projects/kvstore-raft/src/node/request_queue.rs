@@ -189,6 +189,8 @@ pub struct Status {
     pub applied: Index,
     /// Hash of all applied changes. Nodes with the same `applied` have the same hash.
     pub hash: u64,
+    /// Milliseconds by which the node's wall clock is ahead of the cluster's time; `None` if the node does not know this time.
+    pub clock_skew_ms: Option<i64>,
 }
 
 /// Sends the response to a request, and holds the request's quota until then.

@@ -20,7 +20,7 @@ use replica::{
     Actions, Answer, Client, Event, Job, MachineError, Now, PeerMessage, Replica, StateEngine, Stop,
 };
 
-use super::cluster_state::{Leadership, Shared};
+use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
 use super::peers::Peers;
 use super::request_queue::{
@@ -269,6 +269,7 @@ impl Node {
             self.shared.learn(&registry);
         }
         self.observer.look(self.replica.core());
+        self.observer.check_clock(self.replica.clock_skew_ms());
         if let Some(snapshot) = actions
             .write
             .as_ref()
@@ -291,6 +292,11 @@ impl Node {
             term: core.hard_state().term,
             leader: core.leader(),
             region: Arc::clone(self.replica.machine().region()),
+            clock: self.replica.steady_clock().map(|steady| TikvClock {
+                steady,
+                started: self.started,
+                ahead_at_upgrade_ms: self.replica.machine().ahead_at_upgrade_ms(),
+            }),
         };
         if self.standing != standing {
             self.shared.stand(standing.clone());
@@ -380,6 +386,7 @@ impl Node {
             committed: core.committed(),
             applied: self.replica.machine().applied().index,
             hash: self.replica.machine().hash(),
+            clock_skew_ms: self.replica.clock_skew_ms(),
         }
     }
 

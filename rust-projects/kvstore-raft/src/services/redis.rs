@@ -483,6 +483,9 @@ impl ServerInfo for NodeHost {
             ] {
                 info.set("Raft", name, value);
             }
+            if let Some(ms) = status.clock_skew_ms {
+                info.set("Server", "clock_skew_ms", ms);
+            }
         }
         info.into_text()
     }

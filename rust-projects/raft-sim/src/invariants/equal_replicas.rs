@@ -17,7 +17,7 @@ pub(super) struct EqualReplicas {
 impl EqualReplicas {
     pub(super) fn check(&mut self, node: NodeId, machine: &Machine) -> Checked {
         let index = machine.applied().index;
-        let (hash, time_ms) = (machine.hash(), machine.time_ms());
+        let (hash, time_ms) = (machine.hash(), machine.time().unix_ms());
         let first = *self.states.entry(index).or_insert((hash, time_ms, node));
         if (first.0, first.1) != (hash, time_ms) {
             return broken(

@@ -19,6 +19,8 @@ use wire::Reply;
 pub(crate) struct Cluster {
     pub(crate) servers: BTreeMap<NodeId, Replica>,
     pub(crate) now: Now,
+    /// For servers with a wrong wall clock, the milliseconds by which it is ahead of `now`.
+    pub(crate) skews_ms: BTreeMap<NodeId, i64>,
     under_way: VecDeque<(NodeId, NodeId, PeerMessage)>,
     answers: BTreeMap<Client, Answer>,
     /// The largest number of clients that got an answer in the same step.
@@ -77,11 +79,12 @@ impl Cluster {
     ) -> Self {
         let now = Now {
             time: Duration::ZERO,
-            wall_ms: 1,
+            wall_ms: 1_700_000_000_000,
         };
         let mut cluster = Self {
             servers: BTreeMap::new(),
             now,
+            skews_ms: BTreeMap::new(),
             under_way: VecDeque::new(),
             answers: BTreeMap::new(),
             stopped: BTreeMap::new(),
@@ -219,7 +222,17 @@ impl Cluster {
         let Some(server) = self.servers.get_mut(&node) else {
             return;
         };
-        let actions = server.step(self.now, event).unwrap();
+        let skew_ms = self.skews_ms.get(&node).copied().unwrap_or(0);
+        let wall_ms = self.now.wall_ms.saturating_add_signed(skew_ms);
+        let actions = server
+            .step(
+                Now {
+                    wall_ms,
+                    ..self.now
+                },
+                event,
+            )
+            .unwrap();
         self.carry_out(node, actions);
     }
 

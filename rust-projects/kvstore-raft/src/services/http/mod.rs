@@ -129,6 +129,7 @@ mod tests {
     fn report(leader: Option<u64>, silent_ms: u64) -> Report {
         Report {
             status: Status {
+                clock_skew_ms: Some(0),
                 id: 1,
                 role: Role::Follower,
                 term: 3,

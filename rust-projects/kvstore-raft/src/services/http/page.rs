@@ -111,6 +111,10 @@ fn raft(page: &mut Page, report: &Report) {
         gauge "kvs_raft_log_live_bytes" "Approximate size of the entries that are not compacted yet." = report.log.live_bytes;
         gauge "kvs_raft_log_segments" "Number of files of the Raft log." = report.log.segments;
     }
+    let skew = page.gauge("kvs_clock_skew_seconds", "Time by which this node's wall clock is ahead of the cluster's time; negative if it is behind.");
+    if let Some(ms) = status.clock_skew_ms {
+        skew.series(&[], ms as f64 / 1000.0);
+    }
 }
 
 /// Adds the metrics of each peer. Only the leader has values for them.

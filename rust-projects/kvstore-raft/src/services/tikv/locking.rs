@@ -14,9 +14,9 @@ use replica::Epoch;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::now_ms;
 use super::store::{Failure, Store};
 use super::work::detached;
+use crate::base::now_ms;
 
 /// The place of a request in a key's queue. After the request was woken, no other request in the queue is woken until this value is dropped.
 struct Permit {

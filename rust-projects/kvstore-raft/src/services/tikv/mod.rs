@@ -57,7 +57,6 @@ use proto::tikv::pdpb::pd_server::PdServer;
 use proto::tikv::tikvpb::tikv_server::TikvServer;
 use tonic::service::Routes;
 
-use crate::base::now_ms;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::NodeHandle;
 use kv::KvService;

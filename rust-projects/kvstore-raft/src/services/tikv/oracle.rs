@@ -4,6 +4,7 @@
 //! later leader has issued timestamps yet, and all timestamps of later leaders are above the window.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{Oracle, OracleError, Timestamp, Timestamps};
@@ -11,7 +12,6 @@ use raft::Term;
 use replica::Lead;
 use storage::{Batch, Reader};
 
-use super::now_ms;
 use super::store::{Failure, Store};
 
 /// The engine key under which the end of the timestamp window is stored, as eight bytes in big-endian order. User keys never begin with
@@ -51,14 +51,25 @@ impl LeaderOracle {
     ) -> Result<Vec<Timestamps>, Failure> {
         let lead = store.lead().await?;
         let mut taken = Vec::with_capacity(counts.len());
-        if self.allocate(&lead, counts, &mut taken)?.is_none() {
-            return Ok(taken);
+        let (mut now_ms, mut renewing) = (store.now_ms(), None);
+        loop {
+            match self.allocate(&lead, now_ms, counts, &mut taken)? {
+                Ok(()) => return Ok(taken),
+                // Another request may extend the window while this one waits for the lock, so try again first.
+                Err(OracleError::NeedsWindow { .. }) if renewing.is_none() => {
+                    renewing = Some(self.renewing.lock().await);
+                }
+                Err(OracleError::NeedsWindow { upto_ms }) => {
+                    self.persist(store, lead.term, upto_ms).await?;
+                }
+                Err(OracleError::Exhausted) => {
+                    renewing = None;
+                    tokio::time::sleep(Duration::from_millis(1)).await;
+                    now_ms = store.now_ms();
+                }
+                Err(error) => return Err(Failure::Broken(error.to_string())),
+            }
         }
-        let _renewing = self.renewing.lock().await;
-        while let Some(upto_ms) = self.allocate(&lead, counts, &mut taken)? {
-            self.persist(store, lead.term, upto_ms).await?;
-        }
-        Ok(taken)
     }
 
     /// Extends the window if timestamps were issued recently, so that later requests need not wait for a new window.
@@ -101,14 +112,14 @@ impl LeaderOracle {
         given.is_some_and(|given| given.oracle.has_given(ts))
     }
 
-    /// Issues timestamps for the requests that have none yet. If the window is too small, returns the end of the new window, which must be stored
-    /// first.
+    /// Issues timestamps for the requests that have none yet. The inner error is the reason why the oracle has not served all of them.
     fn allocate(
         &self,
         lead: &Lead,
+        now_ms: u64,
         counts: &[u64],
         taken: &mut Vec<Timestamps>,
-    ) -> Result<Option<u64>, Failure> {
+    ) -> Result<Result<(), OracleError>, Failure> {
         let mut given = self.given();
         let oracle = match &mut *given {
             Some(given) if given.term == lead.term => &mut given.oracle,
@@ -120,14 +131,10 @@ impl LeaderOracle {
                 &mut given.insert(Given { term, oracle }).oracle
             }
         };
-        for &count in counts.iter().skip(taken.len()) {
-            match oracle.allocate(now_ms(), count) {
-                Ok(timestamps) => taken.push(timestamps),
-                Err(OracleError::NeedsWindow { upto_ms }) => return Ok(Some(upto_ms)),
-                Err(error) => return Err(Failure::Broken(error.to_string())),
-            }
-        }
-        Ok(None)
+        Ok(counts[taken.len()..].iter().try_for_each(|&count| {
+            taken.push(oracle.allocate(now_ms, count)?);
+            Ok(())
+        }))
     }
 }
 

@@ -21,7 +21,6 @@ use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::forward::{self, LeaderLocation};
-use super::now_ms;
 use super::route::{self, REGION_ID, peer};
 use super::store::{Failure, PATIENCE, Store};
 use crate::node::cluster_state::ClusterState;
@@ -288,7 +287,8 @@ impl Pd for PlacementService {
         let wanted = Timestamp(request.safe_point);
         // The safe point never moves back, and reads below it are refused. So check first that the timestamp was issued.
         self.store.check_given(wanted).await?;
-        let change = move |points: &mut SafePoints| points.advance(wanted, now_ms());
+        let now_ms = self.store.leader_now_ms().await?;
+        let change = move |points: &mut SafePoints| points.advance(wanted, now_ms);
         let new_safe_point = self.store.change_safe_points(change).await?;
         Ok(Response::new(pb::UpdateGcSafePointResponse {
             header: Some(self.header()),
@@ -310,7 +310,8 @@ impl Pd for PlacementService {
             .ttl
             .min((SafePoints::MAX_TTL_MS / 1000).cast_signed());
         let ttl_ms = u64::try_from(request.ttl).unwrap_or(0).saturating_mul(1000);
-        let (wanted, now_ms) = (Timestamp(request.safe_point), now_ms());
+        let wanted = Timestamp(request.safe_point);
+        let now_ms = self.store.leader_now_ms().await?;
         let change = move |points: &mut SafePoints| {
             if ttl_ms > 0 {
                 points

@@ -10,12 +10,12 @@ use proto::tikv::kvrpcpb as pb;
 use replica::Epoch;
 use storage::{Batch, Direction, KeyRange, Reader};
 
+use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction};
 use super::route::{Admission, Mode, check_value};
 use super::store::{Failure, Store};
 use super::values::{Swap, Write, column, living, value_of};
 use super::work::look;
-use super::{MAX_REPLY_BYTES, now_ms};
 
 type Result<T> = std::result::Result<T, Failure>;
 
@@ -27,8 +27,8 @@ fn admit<'a>(
     Ok(Admission::of_keys(store, Mode::Raw, context, keys)?.epoch())
 }
 
-fn expiry(ttl_s: u64) -> Option<u64> {
-    (ttl_s > 0).then(|| now_ms().saturating_add(ttl_s.saturating_mul(1000)))
+fn expiry(now_ms: u64, ttl_s: u64) -> Option<u64> {
+    (ttl_s > 0).then(|| now_ms.saturating_add(ttl_s.saturating_mul(1000)))
 }
 
 async fn write(
@@ -42,7 +42,7 @@ async fn write(
     }
     let write = Write {
         changes,
-        expires_at_ms: expiry(ttl_s),
+        expires_at_ms: expiry(store.leader_now_ms().await?, ttl_s),
     };
     store.change(write, epoch).await
 }
@@ -53,7 +53,7 @@ pub(super) async fn get(
 ) -> Result<pb::RawGetResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.key])?;
     let view = store.view(epoch).await?;
-    let value = value_of(&*view, &request.key, now_ms())?;
+    let value = value_of(&*view, &request.key, store.now_ms())?;
     Ok(pb::RawGetResponse {
         not_found: value.is_none(),
         value: value.unwrap_or_default().payload,
@@ -67,7 +67,7 @@ pub(super) async fn ttl(
 ) -> Result<pb::RawGetKeyTtlResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.key])?;
     let view = store.view(epoch).await?;
-    let now_ms = now_ms();
+    let now_ms = store.now_ms();
     let value = value_of(&*view, &request.key, now_ms)?;
     let expires_at_ms = value.as_ref().and_then(|value| value.expires_at_ms);
     let left_ms = expires_at_ms.map_or(0, |at| at.saturating_sub(now_ms));
@@ -84,7 +84,7 @@ pub(super) async fn batch_get(
 ) -> Result<pb::RawBatchGetResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let view = store.view(epoch).await?;
-    let now_ms = now_ms();
+    let now_ms = store.now_ms();
     let pairs = look(&*view, |view| {
         let mut pairs = Pairs::default();
         for key in &request.keys {
@@ -182,12 +182,13 @@ pub(super) async fn compare_and_swap(
 ) -> Result<pb::RawCasResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.key])?;
     check_value(&request.value)?;
+    let now_ms = store.leader_now_ms().await?;
     let swap = Swap {
         key: request.key,
         expected: (!request.previous_not_exist).then_some(request.previous_value),
         value: request.value,
-        expires_at_ms: expiry(request.ttl),
-        now_ms: now_ms(),
+        expires_at_ms: expiry(now_ms, request.ttl),
+        now_ms,
     };
     let swapped = store.change(swap, epoch).await;
     // The client must not repeat a swap whose outcome is unknown: the second attempt could find the value that the first one wrote, and
@@ -236,8 +237,8 @@ impl Pairs {
         direction: Direction,
         limit: u32,
         key_only: bool,
+        now_ms: u64,
     ) -> Result<()> {
-        let now_ms = now_ms();
         let mut left = limit;
         for entry in view.scan(&column(range), direction) {
             if left == 0 {
@@ -270,7 +271,7 @@ pub(super) async fn scan(
     let (limit, key_only) = (request.limit, request.key_only);
     let pairs = look(&*view, |view| {
         let mut pairs = Pairs::default();
-        pairs.scan(view, &range, direction, limit, key_only)?;
+        pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
         Ok::<_, Failure>(pairs)
     })?;
     Ok(pb::RawScanResponse {
@@ -295,7 +296,7 @@ pub(super) async fn batch_scan(
     let pairs = look(&*view, |view| {
         let mut pairs = Pairs::default();
         for range in &ranges {
-            pairs.scan(view, range, direction, limit, key_only)?;
+            pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;
         }
         Ok::<_, Failure>(pairs)
     })?;

@@ -42,7 +42,7 @@ use super::points::safe_points;
 use super::waiters::Waiters;
 use super::work::{detached, look};
 use crate::base::metrics::Metrics;
-use crate::node::cluster_state::{Leadership, Shared};
+use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
 use crate::node::request_queue::NodeHandle;
 
@@ -191,6 +191,24 @@ impl Store {
 
     pub(super) fn standing(&self) -> Leadership {
         self.shared.look().standing.clone()
+    }
+
+    /// Returns the time for timestamps and TTLs, in milliseconds since 1970. Call it only after this node was confirmed as the leader. At cluster
+    /// version 0.1, the result is the wall clock.
+    pub(super) fn now_ms(&self) -> u64 {
+        let clock = self.shared.look().standing.clock;
+        clock.map_or_else(crate::base::now_ms, TikvClock::now_ms)
+    }
+
+    /// Returns [`Store::now_ms`]. A new leader first waits until it knows the time.
+    ///
+    /// # Errors
+    /// [`Failure::NotLeader`].
+    pub(super) async fn leader_now_ms(&self) -> Result<u64, Failure> {
+        if self.presumed_lead().is_none() {
+            self.lead().await?;
+        }
+        Ok(self.now_ms())
     }
 
     /// Returns the requested number of timestamps for each request. The timestamps are larger than all that were issued before.

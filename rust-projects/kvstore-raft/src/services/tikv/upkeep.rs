@@ -12,8 +12,8 @@ use tokio::time::sleep;
 
 use super::resolving::finish_below;
 use super::store::{Failure, Store};
+use super::values;
 use super::work::run_blocking;
-use super::{now_ms, values};
 use crate::node::cluster_state::ClusterState;
 
 /// Pause between two rounds of garbage collection.
@@ -115,7 +115,7 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
     let mut range = KeyRange::all();
     loop {
         let epoch = store.standing().region.epoch;
-        let now_ms = now_ms();
+        let now_ms = store.leader_now_ms().await?;
         let page = {
             let view = store.view(epoch).await?;
             run_blocking(|| values::expired(&*view, &range, now_ms, PAGE))?
@@ -184,7 +184,7 @@ mod tests {
         );
 
         let advance = world.store.change_safe_points(move |points| {
-            points.advance(last.previous().unwrap(), now_ms());
+            points.advance(last.previous().unwrap(), 0);
         });
         advance.await.unwrap();
         round(&world.store, &mut collected, false).await.unwrap();
@@ -224,7 +224,7 @@ mod tests {
         let safe_point = world.timestamp().await;
         let advance = world
             .store
-            .change_safe_points(move |points| points.advance(safe_point, now_ms()));
+            .change_safe_points(move |points| points.advance(safe_point, 0));
         advance.await.unwrap();
         let mut collected = (Term::default(), Timestamp::ZERO);
         round(&world.store, &mut collected, false).await.unwrap();

@@ -1,14 +1,17 @@
-//! Tests that each request is checked against the current region of the cluster.
+//! Tests that each request is checked against the current region of the cluster, and uses the time of the cluster.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use commands::clock::SteadyClock;
 use proto::tikv::errorpb;
 use proto::tikv::kvrpcpb::{ApiVersion, Context};
 use proto::tikv::metapb::{Peer, RegionEpoch};
 use replica::{Epoch, Region};
 
 use super::*;
+use crate::node::cluster_state::TikvClock;
 use crate::services::tikv::fake::World;
 
 /// The first key of the region, a key inside, the end of the region, and a key above the end.
@@ -302,4 +305,41 @@ async fn busy_errors_and_unknown_outcomes_are_counted() {
     world.node.leads.store(false, Relaxed);
     assert!(put().await.unwrap().not_leader.is_some());
     assert_eq!(counts(), [1, 1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn raw_ttls_and_timestamps_use_the_steady_clock() {
+    const HOUR_MS: u64 = 3_600_000;
+    let world = World::new();
+    let store = &world.store;
+    world.set_region(region('r', 1));
+    store.api.learn(store).await.unwrap();
+    let set_clock = |ms| {
+        let mut standing = store.standing();
+        standing.clock = Some(TikvClock {
+            steady: SteadyClock::new(Duration::ZERO, ms),
+            started: Instant::now(),
+            ahead_at_upgrade_ms: 0,
+        });
+        store.shared().stand(standing);
+    };
+    set_clock(0);
+    let put = pb::RawPutRequest {
+        context: context(1),
+        key: key('r', "d"),
+        value: "value".into(),
+        ttl: 2 * 3600,
+        ..Default::default()
+    };
+    raw::put(store, put).await.unwrap();
+    for (hours, is_expired) in [(1, false), (3, true)] {
+        set_clock(hours * HOUR_MS);
+        let get = pb::RawGetRequest {
+            context: context(1),
+            key: key('r', "d"),
+            ..Default::default()
+        };
+        assert_eq!(raw::get(store, get).await.unwrap().not_found, is_expired);
+        assert_eq!(world.timestamp().await.physical_ms() / HOUR_MS, hours);
+    }
 }

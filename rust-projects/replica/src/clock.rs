@@ -1,0 +1,297 @@
+//! Keeps the time of the cluster on all servers. [`commands::clock`] defines the steady time and the Unix time.
+//!
+//! Each server regularly asks the voters for their clocks, and uses the replies as follows:
+//!
+//! - It advances its steady clock to the latest steady time that it has received. So a new leader continues the time of the former leader.
+//! - After all servers were stopped, none knows the steady time. The leader then computes it from the wall clocks of a majority.
+//! - If the wall clocks of a majority have jumped together, the leader proposes a new offset for the Unix time.
+//! - If only the leader's wall clock is wrong, the leader transfers its leadership.
+//!
+//! At cluster version 0.1, servers exchange no clocks, and log entries contain the wall clock of the leader.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use commands::Version;
+use commands::clock::{JUMP_DELAY, JumpDetector, MAX_SKEW_MS, SteadyClock, StoreTime};
+use raft::{Input, NodeId, Time};
+
+use crate::event::PeerMessage;
+use crate::machine::MachineError;
+use crate::record::Body;
+use crate::replica::Replica;
+
+/// Time between two requests for the clocks of the voters.
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Time between two requests while this server does not know the steady time.
+const START_INTERVAL: Duration = Duration::from_millis(50);
+/// Time for which a server uses the wall clock that another server has reported.
+const REPORT_LIFETIME: Duration = Duration::from_secs(3);
+/// Later times are invalid. In milliseconds since 1970, this is in the year 3084.
+const MAX_TIME_MS: u64 = 1 << 45;
+
+/// A message between two servers about the time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClockMessage {
+    /// Asks for the receiver's clocks.
+    Request(ClockRequest),
+    /// Reports the sender's clocks.
+    Reply {
+        /// The request that this message answers.
+        request: ClockRequest,
+        /// The wall clock in milliseconds since 1970.
+        wall_ms: u64,
+        /// The steady time in milliseconds; `None` if the sender does not know it.
+        steady_ms: Option<u64>,
+    },
+    /// Asks the leader to remove expired keys now, because a read waits for that.
+    Expire,
+}
+
+/// The time at which a server has asked for clocks. The server uses it to recognise replies that are too old.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ClockRequest {
+    /// Number of the server's start.
+    pub boot: u64,
+    /// The server's monotonic time.
+    pub sent: Time,
+}
+
+/// This server's steady clock, and the wall clocks of the other servers.
+#[derive(Debug, Default)]
+pub(crate) struct Clocks {
+    steady: Option<SteadyClock>,
+    /// For each server: the time of its latest reply, and a clock that continues from the wall clock in this reply.
+    reports: BTreeMap<NodeId, (Time, SteadyClock)>,
+    next_request: Time,
+    /// The time since which this leader has waited for a majority of equal wall clocks, to start the steady clock.
+    waiting_since: Option<Time>,
+    majority_jump: JumpDetector,
+    /// The time since which this server has been the leader although its wall clock is wrong.
+    wrong_since: Option<Time>,
+    /// True if [`Replica::time`] returned a time in the previous step.
+    was_known: bool,
+}
+
+impl Replica {
+    /// Returns the current time of the cluster. Returns `None` for a short time after a start; requests of clients then wait.
+    #[must_use]
+    pub fn time(&self) -> Option<StoreTime> {
+        let applied = self.machine.time();
+        let Some(clock) = self.clocks.steady else {
+            return self.uses_wall_clock().then_some(applied);
+        };
+        let steady_ms = clock.read(self.now.time).max(applied.steady_ms);
+        Some(StoreTime {
+            steady_ms,
+            ..applied
+        })
+    }
+
+    /// Returns this server's steady clock; `None` at cluster version 0.1, and for a short time after a start.
+    #[must_use]
+    pub fn steady_clock(&self) -> Option<SteadyClock> {
+        self.clocks.steady
+    }
+
+    /// Returns by how many milliseconds this server's wall clock is ahead of the cluster's Unix time; `None` without a steady clock.
+    #[must_use]
+    pub fn clock_skew_ms(&self) -> Option<i64> {
+        let time = self.clocks.steady.and(self.time())?;
+        Some(time.skew_ms(self.now.wall_ms))
+    }
+
+    /// Returns the time for a new log entry.
+    pub(crate) fn entry_time(&self) -> Option<StoreTime> {
+        match self.uses_wall_clock() {
+            true => Some(StoreTime::at(self.now.wall_ms)),
+            false => self.time(),
+        }
+    }
+
+    /// Returns whether the cluster version is 0.1, and no entry that waits in the log can raise it.
+    fn uses_wall_clock(&self) -> bool {
+        self.machine.version() == Version::V0_1
+            && self.has_applied_current_term()
+            && self.proposed_version.0 != self.core.hard_state().term
+    }
+
+    fn has_applied_current_term(&self) -> bool {
+        self.machine.applied().term == self.core.hard_state().term
+    }
+
+    pub(crate) fn clock_deadline(&self) -> Option<Time> {
+        // Without a leader, the cluster serves no requests, so a server needs no time.
+        let is_needed = self.machine.version() >= Version::V0_2 && self.core.leader().is_some();
+        is_needed.then_some(self.clocks.next_request)
+    }
+
+    pub(crate) fn receive_clock_message(&mut self, from: NodeId, message: ClockMessage) {
+        let now = self.now.time;
+        match message {
+            ClockMessage::Request(request) => {
+                let reply = ClockMessage::Reply {
+                    request,
+                    wall_ms: self.now.wall_ms,
+                    steady_ms: self.clocks.steady.map(|clock| clock.read(now)),
+                };
+                self.actions
+                    .messages
+                    .push((from, PeerMessage::Clock(reply)));
+            }
+            ClockMessage::Reply {
+                request,
+                wall_ms,
+                steady_ms,
+            } => {
+                let round_trip = now.saturating_sub(request.sent);
+                if request.boot != self.boot || round_trip > self.settings.raft.election_timeout {
+                    return;
+                }
+                let wall = SteadyClock::new(now - round_trip / 2, wall_ms.min(MAX_TIME_MS));
+                self.clocks.reports.insert(from, (now, wall));
+                // Do not add the delay of the reply. If the estimate were too high, the servers would push each other's clocks ahead.
+                if let Some(ms) = steady_ms.filter(|&ms| ms < MAX_TIME_MS) {
+                    let clock = self.clocks.steady.get_or_insert(SteadyClock::new(now, ms));
+                    clock.advance_to(now, ms);
+                }
+            }
+            ClockMessage::Expire => self.upkeep.expire_at(now),
+        }
+    }
+
+    /// Asks the leader to remove expired keys without waiting for its next regular search.
+    pub(crate) fn request_expiry(&mut self) {
+        if self.is_leader() {
+            self.upkeep.expire_at(self.now.time);
+        } else if let Some(leader) = self.core.leader() {
+            let message = PeerMessage::Clock(ClockMessage::Expire);
+            self.actions.messages.push((leader, message));
+        }
+    }
+
+    /// Updates the steady clock, and compares the wall clocks if that is due.
+    pub(crate) fn keep_time(&mut self) -> Result<(), MachineError> {
+        let now = self.now.time;
+        match &mut self.clocks.steady {
+            Some(clock) => clock.advance_to(now, self.machine.time().steady_ms),
+            None => self.start_steady_clock()?,
+        }
+        if self.clock_deadline().is_some_and(|due| due <= now) {
+            self.request_clocks();
+            self.compare_wall_clocks()?;
+        }
+        let is_known = self.time().is_some();
+        if is_known && !self.clocks.was_known {
+            self.requests.try_again(now);
+        }
+        self.clocks.was_known = is_known;
+        Ok(())
+    }
+
+    fn request_clocks(&mut self) {
+        let (id, boot, sent) = (self.core.id(), self.boot, self.now.time);
+        let clocks = &mut self.clocks;
+        clocks.next_request = sent + clocks.steady.map_or(START_INTERVAL, |_| INTERVAL);
+        clocks
+            .reports
+            .retain(|_, (at, _)| sent < *at + REPORT_LIFETIME);
+        let request = PeerMessage::Clock(ClockMessage::Request(ClockRequest { boot, sent }));
+        let others = self
+            .core
+            .configuration()
+            .1
+            .electorate()
+            .filter(|&node| node != id);
+        self.actions
+            .messages
+            .extend(others.map(|node| (node, request.clone())));
+    }
+
+    /// Starts the steady clock if this server is the leader, and a majority has replied that it does not know the steady time either.
+    fn start_steady_clock(&mut self) -> Result<(), MachineError> {
+        let may_start = self.is_leader()
+            && self.machine.version() >= Version::V0_2
+            && self.has_applied_current_term();
+        let Some(wall_ms) = may_start.then(|| self.median_wall_ms()).flatten() else {
+            return Ok(());
+        };
+        let (now, is_agreed) = (self.now.time, self.majority_shows(wall_ms));
+        // If the clocks differ, the replies of the remaining voters can show which clock is right.
+        if !is_agreed && now < *self.clocks.waiting_since.get_or_insert(now) + INTERVAL {
+            return Ok(());
+        }
+        let stopped = self.machine.time();
+        let resumed = stopped.resume(wall_ms);
+        self.clocks.steady = Some(SteadyClock::new(now, resumed.steady_ms));
+        if is_agreed && resumed.offset_ms != stopped.offset_ms {
+            self.propose_offset(resumed)?;
+        }
+        Ok(())
+    }
+
+    /// On the leader, handles a wall clock that has been different for [`JUMP_DELAY`]: the clocks of a majority, or the leader's own clock.
+    fn compare_wall_clocks(&mut self) -> Result<(), MachineError> {
+        let agreed = self.median_wall_ms().filter(|&ms| self.majority_shows(ms));
+        let (Some(wall_ms), Some(time), true) = (agreed, self.time(), self.is_leader()) else {
+            self.clocks.majority_jump = JumpDetector::default();
+            self.clocks.wrong_since = None;
+            return Ok(());
+        };
+        let now = self.now.time;
+        if self
+            .clocks
+            .majority_jump
+            .persists(now, time.skew_ms(wall_ms))
+        {
+            self.propose_offset(time.with_unix_ms(wall_ms))?;
+        }
+        if self.shows(self.core.id(), wall_ms) {
+            self.clocks.wrong_since = None;
+        } else if now >= *self.clocks.wrong_since.get_or_insert(now) + JUMP_DELAY
+            && let Some(to) = self.successor_among(|node| self.shows(node, wall_ms))
+        {
+            // If the transfer fails, the leader tries again after the same delay.
+            self.clocks.wrong_since = None;
+            let _ = self.propose(Input::Transfer(to))?;
+        }
+        Ok(())
+    }
+
+    fn propose_offset(&mut self, time: StoreTime) -> Result<(), MachineError> {
+        // If the proposal is refused, a later comparison of the clocks repeats it.
+        self.propose_records(vec![Body::ClockOffset(time.offset_ms)])
+            .map(drop)
+    }
+
+    /// Returns the current time of a server's wall clock, or `None` if the server has not reported it recently.
+    fn wall_ms_of(&self, node: NodeId) -> Option<u64> {
+        if node == self.core.id() {
+            return Some(self.now.wall_ms);
+        }
+        let (_, wall) = self.clocks.reports.get(&node)?;
+        Some(wall.read(self.now.time))
+    }
+
+    /// Returns the latest time that the wall clocks of a majority have reached. A minority cannot move this time into the future.
+    fn median_wall_ms(&self) -> Option<u64> {
+        self.core
+            .configuration()
+            .1
+            .quorum(|node| self.wall_ms_of(node))?
+    }
+
+    /// Returns whether the wall clock of a server shows about the time `wall_ms`.
+    fn shows(&self, node: NodeId, wall_ms: u64) -> bool {
+        self.wall_ms_of(node)
+            .is_some_and(|ms| ms.abs_diff(wall_ms) <= MAX_SKEW_MS)
+    }
+
+    fn majority_shows(&self, wall_ms: u64) -> bool {
+        self.core
+            .configuration()
+            .1
+            .quorum(|node| self.shows(node, wall_ms))
+            == Some(true)
+    }
+}
