@@ -1,11 +1,12 @@
-//! Injects the planned faults into real nodes: stops and starts processes, cuts links, and fills a disk.
+//! Injects the planned faults into real nodes: stops and starts processes, cuts links, fills disks, and sets clocks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::disk::SmallDisk;
@@ -13,16 +14,13 @@ use super::load::Shared;
 use super::members::Members;
 use super::plan::{Change, Desired, Fault, Kind, Node, NodeState, Step, desired};
 use super::proxy::Link;
+use super::requests::{ExpiringKey, send, send_expensive};
 use test_support::{Info, Process, Result, doing};
 
 /// Maximum time until a started node serves requests, and until all nodes agree after the last fault.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(60);
 /// Time between two checks whether a node has exited.
 const WATCH: Duration = Duration::from_millis(200);
-/// The exit code of a node whose disk failed.
-const FATAL: i32 = 3;
-/// Time after the small disk was freed in which its node may still exit with a disk error.
-const LAST_WORDS: Duration = Duration::from_secs(2);
 
 /// Paths of the programs that the run starts.
 pub(crate) struct Programs {
@@ -36,25 +34,28 @@ pub(crate) struct Director {
     members: Members,
     nodes: BTreeMap<Node, Process>,
     links: BTreeMap<(Node, Node), Link>,
-    disk: Option<SmallDisk>,
-    disk_is_full: bool,
-    /// Time at which the small disk was freed; `None` if it was never full, or is full now.
-    freed: Option<Instant>,
+    /// The disk of each node, in order; empty if no disks can be mounted.
+    disks: Vec<SmallDisk>,
+    full_disks: BTreeSet<Node>,
+    /// The client that sends expensive requests, while a fault needs it.
+    expensive: JoinSet<()>,
+    /// For each active clock jump, a key that was set before the jump.
+    expiring: BTreeMap<usize, ExpiringKey>,
     active: BTreeMap<usize, Fault>,
     shared: Arc<Shared>,
     /// For each kind of fault, the number of faults that were injected.
     pub(crate) injected: BTreeMap<Kind, u64>,
-    /// Number of times that a node exited because its disk was full.
-    pub(crate) stopped_by_full_disk: u64,
+    /// Number of TTLs that were measured across a clock jump.
+    pub(crate) ttls_measured: u64,
 }
 
 impl Director {
-    /// Starts all nodes. If there is a small disk, the last node uses it.
+    /// Starts all nodes.
     pub(crate) async fn start(
         programs: Programs,
         dir: &Path,
         addrs: Vec<[SocketAddr; 2]>,
-        disk: Option<SmallDisk>,
+        disks: Vec<SmallDisk>,
         shared: Arc<Shared>,
     ) -> Result<Self> {
         let mut links = BTreeMap::new();
@@ -75,13 +76,14 @@ impl Director {
             members,
             nodes,
             links,
-            disk,
-            disk_is_full: false,
-            freed: None,
+            disks,
+            full_disks: BTreeSet::new(),
+            expensive: JoinSet::new(),
+            expiring: BTreeMap::new(),
             active: BTreeMap::new(),
             shared,
             injected: BTreeMap::new(),
-            stopped_by_full_disk: 0,
+            ttls_measured: 0,
         };
         director.reconcile()?;
         Ok(director)
@@ -104,18 +106,15 @@ impl Director {
                     return Ok(());
                 }
             }
+            let due = began.elapsed();
             match step.change {
                 Change::Begin { fault, on_leader } => {
-                    let due = began.elapsed();
-                    self.begin(step.number, fault, on_leader).await?;
-                    // Some faults wait for nodes. Shift the start time, so that the following faults are not shortened.
-                    began += began.elapsed() - due;
+                    self.begin(step.number, fault, on_leader).await?
                 }
-                Change::End => {
-                    self.active.remove(&step.number);
-                }
+                Change::End => self.end(step.number).await?,
             }
-            self.reconcile()?;
+            // Some steps wait for nodes. Shift the start time, so that the following faults are not shortened.
+            began += began.elapsed() - due;
         }
         Ok(())
     }
@@ -154,7 +153,11 @@ impl Director {
         };
         let happens = match &fault {
             Fault::Kill(node) | Fault::Pause(node) => self.nodes[node].is_running(),
-            Fault::KillAll => self.nodes.values().any(Process::is_running),
+            Fault::KillAll => {
+                // While all nodes are stopped, TTLs depend on the wall clocks.
+                self.expiring.clear();
+                self.nodes.values().any(Process::is_running)
+            }
             Fault::Break(node) => {
                 let links = self.links.iter();
                 let links = links.filter(|((from, to), _)| from == node || to == node);
@@ -163,13 +166,56 @@ impl Director {
             }
             Fault::RollingRestart => self.rolling_restart().await?,
             Fault::Replace(place) => self.replace(*place).await?,
-            Fault::FullDisk => self.disk.is_some(),
-            Fault::Delay(..) | Fault::Cut(..) => true,
+            Fault::ClockJump(..) | Fault::AllClocksJump(_) => {
+                let key = ExpiringKey::set(self.addr_for(number), number).await;
+                self.expiring.extend(key.map(|key| (number, key)));
+                true
+            }
+            Fault::Delay(..)
+            | Fault::Cut(..)
+            | Fault::FullDisk(_)
+            | Fault::AllDisksFull
+            | Fault::ExpensiveRequests => true,
         };
         if happens {
             *self.injected.entry(fault.kind()).or_default() += 1;
         }
         self.active.insert(number, fault);
+        self.reconcile()
+    }
+
+    async fn end(&mut self, number: usize) -> Result<()> {
+        if let Some(key) = self.expiring.remove(&number) {
+            self.ttls_measured += u64::from(key.check(self.addr_for(number), &self.shared).await);
+        }
+        let ended = self.active.remove(&number);
+        self.reconcile()?;
+        if ended == Some(Fault::AllDisksFull) {
+            self.wait_for_writes().await?;
+        }
+        Ok(())
+    }
+
+    /// Returns the address of the node that gets the requests of the fault with this number.
+    fn addr_for(&self, number: usize) -> SocketAddr {
+        self.shared.addrs[number % self.shared.addrs.len()]
+    }
+
+    /// Waits until each node has executed a write. Records a violation if this takes too long.
+    async fn wait_for_writes(&mut self) -> Result<()> {
+        let began = Instant::now();
+        for place in self.members.places() {
+            let addr = self.shared.addrs[place - 1];
+            while !self.shared.is_stopped() && send(addr, &["SET recovered x"]).await.is_none() {
+                self.watch()?;
+                if began.elapsed() > PATIENCE {
+                    self.shared.violated(format!(
+                        "node {place} refuses writes although all disks have space again"
+                    ));
+                }
+                tokio::time::sleep(WATCH).await;
+            }
+        }
         Ok(())
     }
 
@@ -247,7 +293,6 @@ impl Director {
             let Some(node) = self.nodes.get_mut(&id) else {
                 continue;
             };
-            // The node may not be running, because its disk was full.
             if node.is_running() {
                 node.terminate()?;
             }
@@ -275,15 +320,7 @@ impl Director {
     /// Records a violation if a node has exited unexpectedly.
     fn watch(&mut self) -> Result<()> {
         for (&id, node) in &mut self.nodes {
-            let Some(status) = node.ended() else {
-                continue;
-            };
-            let has_small_disk = self.disk.is_some() && id == self.shared.addrs.len();
-            let met_full_disk =
-                self.disk_is_full || self.freed.is_some_and(|freed| freed.elapsed() < LAST_WORDS);
-            if has_small_disk && met_full_disk && status.code() == Some(FATAL) {
-                self.stopped_by_full_disk += 1;
-            } else {
+            if let Some(status) = node.ended() {
                 self.shared
                     .violated(format!("node {id} exited unexpectedly: {status}"));
             }
@@ -291,33 +328,36 @@ impl Director {
         Ok(())
     }
 
-    /// Changes processes, links and the small disk to the state that the active faults require.
+    /// Changes processes, links, disks and clocks to the state that the active faults require.
     fn reconcile(&mut self) -> Result<()> {
         self.watch()?;
         let wanted: Desired = desired(self.nodes.len(), self.active.values());
         for (link, state) in &wanted.links {
             self.links[link].set(state.delay, state.cut);
         }
-        if let Some(disk) = &self.disk
-            && wanted.disk_is_full != self.disk_is_full
-        {
-            let changed = if wanted.disk_is_full {
-                disk.fill()
-            } else {
-                disk.free()
-            };
-            changed.map_err(doing("fill or free the small disk"))?;
-            self.disk_is_full = wanted.disk_is_full;
-            self.freed = (!wanted.disk_is_full).then(Instant::now);
+        for place in wanted.full_disks.difference(&self.full_disks) {
+            self.disks[place - 1].fill().map_err(doing("fill a disk"))?;
         }
-        let last = self.nodes.len();
+        for place in self.full_disks.difference(&wanted.full_disks) {
+            self.disks[place - 1].free().map_err(doing("free a disk"))?;
+        }
+        self.full_disks = wanted.full_disks;
+        for (place, clock) in &self.members.clocks {
+            clock.set_offset(wanted.clocks[place])?;
+        }
+        if !wanted.has_expensive_requests {
+            self.expensive = JoinSet::new();
+        } else if self.expensive.is_empty() {
+            self.expensive
+                .spawn(send_expensive(Arc::clone(&self.shared)));
+        }
         for (id, node) in &mut self.nodes {
             match wanted.nodes[id] {
                 NodeState::Dead => {
                     node.kill();
                 }
-                // Do not start this node: it would fail again, because its disk is full.
-                NodeState::Running if self.disk_is_full && *id == last => {
+                // A node needs some disk space to start.
+                NodeState::Running if self.full_disks.contains(id) => {
                     node.pause(false);
                 }
                 NodeState::Running => {

@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
 /// Size of the disk. It is large enough for the node's log and data, as long as nothing else is on the disk.
-const SIZE: &str = "2g";
+const SIZE: &str = "768m";
 const FILLER: &str = "filler";
 
 /// A mounted disk. Dropping it unmounts the disk.

@@ -9,8 +9,8 @@
 //! # What it guarantees
 //!
 //! A run fails if one of the following happens: a history has no valid order; a read at the end does not find an acknowledged write; a node
-//! ends by itself; the nodes do not agree after the last fault; a client gets an invalid reply; no fault was injected. A check of a history
-//! that takes too long counts as inconclusive.
+//! ends by itself; the nodes do not agree after the last fault; a client gets an invalid reply; a clock jump changes a TTL; a node
+//! refuses writes after its disk has space again; no fault was injected. A check of a history that takes too long counts as inconclusive.
 //!
 //! # Limits
 //!
@@ -20,7 +20,7 @@
 //! # How it works
 //!
 //! ```text
-//!   clients ------> node 1 --proxy--> node 2        plan --> director --> signals, links, disk
+//!   clients ------> node 1 --proxy--> node 2        plan --> director --> signals, links, disks, clocks
 //!      |               ^ '---proxy--> node 3 ...
 //!      '--> recorder --> history of each key --> search
 //! ```
@@ -33,6 +33,7 @@ mod members;
 mod plan;
 mod proxy;
 mod record;
+mod requests;
 mod summary;
 
 use std::io::{IsTerminal, Write};
@@ -84,6 +85,9 @@ pub(crate) struct Arguments {
     /// Directory for the data, on a disk [default: below the build directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
+    /// Directory with the programs kvs-node and kvs-admin [default: build them]
+    #[arg(long, value_name = "DIR")]
+    programs: Option<PathBuf>,
     /// File for the results, as JSON
     #[arg(long, value_name = "FILE")]
     json: Option<PathBuf>,
@@ -130,9 +134,13 @@ fn main() -> ExitCode {
 }
 
 fn run(arguments: &Arguments) -> Result<(), Error> {
+    let program = |name| match &arguments.programs {
+        Some(dir) => Ok(dir.join(name)),
+        None => build(name),
+    };
     let programs = Programs {
-        node: build("kvs-node")?,
-        admin: build("kvs-admin")?,
+        node: program("kvs-node")?,
+        admin: program("kvs-admin")?,
     };
     let bank = match arguments.load {
         Load::Keys => None,
@@ -179,25 +187,28 @@ fn data_dir(given: Option<&Path>) -> Result<TempDir, Error> {
     made.map_err(doing("create a directory for the data"))
 }
 
-/// Mounts the small disk if this is possible. Returns the disk, the kinds of faults that can be injected, and descriptions of those that cannot.
-fn possible(small: &Path) -> (Option<SmallDisk>, Vec<Kind>, Vec<String>) {
+/// Mounts a disk for each node if possible. Returns the disks, the kinds of faults that can be injected, and descriptions of those that cannot.
+fn possible(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>) {
     let mut kinds = Kind::ALL.to_vec();
     let mut skipped = vec![
         "network namespaces (TCP proxies cut the links instead)".to_owned(),
         "netem (TCP proxies delay the messages instead)".to_owned(),
     ];
-    let disk = match SmallDisk::mount(small.parent().unwrap_or(small)) {
-        Ok(disk) => Some(disk),
-        Err(why) => {
-            kinds.retain(|&kind| kind != Kind::FullDisk);
-            skipped.push(format!("full disk (cannot mount a small disk: {why})"));
-            None
-        }
-    };
+    let mount = |place| SmallDisk::mount(members::node_dir(dir, place).parent().unwrap_or(dir));
+    let disks: Result<_, _> = (1..=nodes).map(mount).collect();
+    let disks = disks.unwrap_or_else(|why| {
+        kinds.retain(|kind| !matches!(kind, Kind::FullDisk | Kind::AllDisksFull));
+        skipped.push(format!("full disks (cannot mount a small disk: {why})"));
+        Vec::new()
+    });
+    if members::node_clock(dir, 1).is_none() {
+        kinds.retain(|kind| !matches!(kind, Kind::ClockJump | Kind::AllClocksJump));
+        skipped.push("clock jumps (libfaketime is not installed)".to_owned());
+    }
     for what in &skipped {
         eprintln!("faults: SKIPPED {what}");
     }
-    (disk, kinds, skipped)
+    (disks, kinds, skipped)
 }
 
 /// The running clients, depending on the kind of load.
@@ -239,13 +250,13 @@ async fn inject(
     let addrs = free_addrs(arguments.nodes);
     let endpoints: Vec<_> = addrs.iter().map(|addr| addr[1].to_string()).collect();
     let shared = Arc::new(Shared::new(addrs.iter().map(|addr| addr[0]).collect()));
-    let (disk, kinds, skipped) = possible(&members::node_dir(dir, arguments.nodes));
+    let (disks, kinds, skipped) = possible(dir, arguments.nodes);
     eprintln!(
         "faults: seed {seed}, {} nodes, {} minutes",
         arguments.nodes, arguments.minutes
     );
     let steps = plan(seed, arguments.nodes, length, &kinds);
-    let mut director = Director::start(programs, dir, addrs, disk, Arc::clone(&shared)).await?;
+    let mut director = Director::start(programs, dir, addrs, disks, Arc::clone(&shared)).await?;
     let clients = match bank {
         None => {
             let (clients, rate) = (usize::from(arguments.clients()), arguments.rate);

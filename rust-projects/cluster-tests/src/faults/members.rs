@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use super::director::Programs;
 use super::plan::Node;
-use test_support::{Result, doing, node_command};
+use test_support::{FakeClock, Result, doing, node_command};
 
 /// The nodes of the cluster. Each node has a place, numbered from 1, with fixed addresses. If a node is replaced, the new node gets the same place
 /// and a new id, because ids are never reused.
@@ -20,6 +20,8 @@ pub(crate) struct Members {
     /// For each link, the address of its proxy. The key is the place of the sending node in the cluster, and the place of the receiving node.
     proxies: BTreeMap<(Node, Node), SocketAddr>,
     ids: BTreeMap<Node, usize>,
+    /// The wall clock of each node; empty if libfaketime is not installed.
+    pub(crate) clocks: BTreeMap<Node, FakeClock>,
 }
 
 impl Members {
@@ -33,6 +35,9 @@ impl Members {
             programs,
             dir: dir.to_owned(),
             ids: (1..=addrs.len()).map(|place| (place, place)).collect(),
+            clocks: (1..=addrs.len())
+                .filter_map(|place| Some((place, node_clock(dir, place)?)))
+                .collect(),
             addrs,
             proxies,
         }
@@ -93,6 +98,9 @@ impl Members {
         let mut command = node_command(program, self.id(place), &data_dir, addrs, &log)?;
         // Use small log files. A full disk is then noticed soon, and a node that was down for a few seconds needs a snapshot.
         command.args(["--cluster=faults", "--segment-mib=1"]);
+        if let Some(clock) = self.clocks.get(&place) {
+            clock.attach(&mut command);
+        }
         Ok(command)
     }
 
@@ -127,6 +135,11 @@ impl Members {
 /// Returns the data directory for the node on the addresses with the number `place`.
 pub(crate) fn node_dir(dir: &Path, place: Node) -> PathBuf {
     dir.join(format!("node-{place}")).join("data")
+}
+
+/// Returns the wall clock for the node on the addresses with the number `place`, or `None` if libfaketime is not installed.
+pub(crate) fn node_clock(dir: &Path, place: Node) -> Option<FakeClock> {
+    FakeClock::new(&dir.join(format!("node-{place}.clock")))
 }
 
 #[cfg(test)]

@@ -42,10 +42,18 @@ pub(crate) enum Kind {
     Replace,
     /// The disk of a node is full.
     FullDisk,
+    /// The disks of all nodes are full, and a client writes large values. Afterwards, each node must accept writes again.
+    AllDisksFull,
+    /// The wall clock of a node jumps, and is corrected later.
+    ClockJump,
+    /// The wall clocks of all nodes jump together, and are corrected later.
+    AllClocksJump,
+    /// A client sends requests that need much time, memory or disk space.
+    ExpensiveRequests,
 }
 
 impl Kind {
-    pub(crate) const ALL: [Self; 11] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Kill,
         Self::KillAll,
         Self::Pause,
@@ -57,12 +65,28 @@ impl Kind {
         Self::RollingRestart,
         Self::Replace,
         Self::FullDisk,
+        Self::AllDisksFull,
+        Self::ClockJump,
+        Self::AllClocksJump,
+        Self::ExpensiveRequests,
     ];
 
     /// Returns true if a fault of this kind must not overlap with other faults. Such a fault ends only when nodes serve requests, and another fault
     /// could prevent that.
     fn is_alone(self) -> bool {
-        matches!(self, Self::RollingRestart | Self::Replace)
+        matches!(
+            self,
+            Self::RollingRestart | Self::Replace | Self::AllDisksFull
+        )
+    }
+
+    /// Returns the maximum duration of a fault of this kind, in milliseconds.
+    fn longest_ms(self) -> u64 {
+        match self {
+            // Nodes ignore a wrong clock for some seconds, and have reserved disk space.
+            Self::ClockJump | Self::AllClocksJump | Self::AllDisksFull => 12_000,
+            _ => 5000,
+        }
     }
 
     pub(crate) fn text(self) -> &'static str {
@@ -78,6 +102,10 @@ impl Kind {
             Self::RollingRestart => "rolling restart",
             Self::Replace => "dead node replaced by a new one",
             Self::FullDisk => "full disk of a node",
+            Self::AllDisksFull => "full disks of all nodes at once",
+            Self::ClockJump => "clock jump on a node",
+            Self::AllClocksJump => "clock jump on all nodes at once",
+            Self::ExpensiveRequests => "expensive requests",
         }
     }
 }
@@ -94,8 +122,12 @@ pub(crate) enum Fault {
     Break(Node),
     RollingRestart,
     Replace(Node),
-    /// The disk of the last node is full.
-    FullDisk,
+    FullDisk(Node),
+    AllDisksFull,
+    /// The node's clock is this many seconds ahead, or behind if the number is negative.
+    ClockJump(Node, i64),
+    AllClocksJump(i64),
+    ExpensiveRequests,
 }
 
 impl Fault {
@@ -109,7 +141,11 @@ impl Fault {
             Self::Break(_) => Kind::Break,
             Self::RollingRestart => Kind::RollingRestart,
             Self::Replace(_) => Kind::Replace,
-            Self::FullDisk => Kind::FullDisk,
+            Self::FullDisk(_) => Kind::FullDisk,
+            Self::AllDisksFull => Kind::AllDisksFull,
+            Self::ClockJump(..) => Kind::ClockJump,
+            Self::AllClocksJump(_) => Kind::AllClocksJump,
+            Self::ExpensiveRequests => Kind::ExpensiveRequests,
         }
     }
 
@@ -130,7 +166,13 @@ impl Fault {
             }
             Self::Break(node) => Self::Break(swap(node)),
             Self::Replace(node) => Self::Replace(swap(node)),
-            Self::KillAll | Self::RollingRestart | Self::FullDisk => self,
+            Self::FullDisk(node) => Self::FullDisk(swap(node)),
+            Self::ClockJump(node, seconds) => Self::ClockJump(swap(node), seconds),
+            Self::KillAll
+            | Self::RollingRestart
+            | Self::AllDisksFull
+            | Self::AllClocksJump(_)
+            | Self::ExpensiveRequests => self,
         }
     }
 
@@ -138,14 +180,10 @@ impl Fault {
     /// the sender of the first link.
     fn disturbed(&self, nodes: Node) -> BTreeSet<Node> {
         match self {
-            Self::Kill(node) | Self::Pause(node) => [*node].into(),
-            Self::KillAll => (1..=nodes).collect(),
+            Self::Kill(node) | Self::Pause(node) | Self::FullDisk(node) => [*node].into(),
+            Self::KillAll | Self::AllDisksFull => (1..=nodes).collect(),
             Self::Cut(_, links, _) => links.first().map(|link| link.0).into_iter().collect(),
-            // The small disk always belongs to the last node.
-            Self::FullDisk => [nodes].into(),
-            Self::Delay(..) | Self::Break(_) | Self::RollingRestart | Self::Replace(_) => {
-                BTreeSet::new()
-            }
+            _ => BTreeSet::new(),
         }
     }
 }
@@ -183,7 +221,7 @@ pub(crate) fn plan(seed: u64, nodes: Node, length: Duration, kinds: &[Kind]) -> 
     let mut number = 0;
     loop {
         let first = draw(&mut rng, &mut deck, kinds);
-        let hold = millis(&mut rng, 500, 5000);
+        let hold = millis(&mut rng, 500, first.longest_ms());
         if at + hold > length {
             break;
         }
@@ -273,8 +311,17 @@ fn fault(rng: &mut SmallRng, kind: Kind, node: Node, nodes: Node) -> Fault {
         Kind::Break => Fault::Break(node),
         Kind::RollingRestart => Fault::RollingRestart,
         Kind::Replace => Fault::Replace(node),
-        Kind::FullDisk => Fault::FullDisk,
+        Kind::FullDisk => Fault::FullDisk(node),
+        Kind::AllDisksFull => Fault::AllDisksFull,
+        Kind::ClockJump => Fault::ClockJump(node, jump_seconds(rng)),
+        Kind::AllClocksJump => Fault::AllClocksJump(jump_seconds(rng)),
+        Kind::ExpensiveRequests => Fault::ExpensiveRequests,
     }
+}
+
+fn jump_seconds(rng: &mut SmallRng) -> i64 {
+    let jumps = [-86_400, -3600, -5, 5, 3600, 86_400];
+    jumps[rng.random_range(0..jumps.len())]
 }
 
 /// The state of a node that the active faults require.
@@ -298,7 +345,10 @@ pub(crate) struct Desired {
     pub(crate) nodes: BTreeMap<Node, NodeState>,
     /// The state of each link. The key is a pair of sender and receiver.
     pub(crate) links: BTreeMap<(Node, Node), LinkState>,
-    pub(crate) disk_is_full: bool,
+    pub(crate) full_disks: BTreeSet<Node>,
+    /// For each node, the seconds by which its wall clock is ahead.
+    pub(crate) clocks: BTreeMap<Node, i64>,
+    pub(crate) has_expensive_requests: bool,
     /// True if a majority of the nodes works normally, without an active fault.
     pub(crate) majority: bool,
 }
@@ -312,7 +362,9 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
     let mut desired = Desired {
         nodes: ids().map(|id| (id, NodeState::Running)).collect(),
         links: links.map(|link| (link, LinkState::default())).collect(),
-        disk_is_full: false,
+        full_disks: BTreeSet::new(),
+        clocks: ids().map(|id| (id, 0)).collect(),
+        has_expensive_requests: false,
         majority: true,
     };
     let mut disturbed = BTreeSet::new();
@@ -339,7 +391,17 @@ pub(crate) fn desired<'a>(nodes: Node, faults: impl Iterator<Item = &'a Fault>) 
                     desired.links.entry(*link).or_default().cut = Some(*cut);
                 }
             }
-            Fault::FullDisk => desired.disk_is_full = true,
+            Fault::FullDisk(node) => desired.full_disks.extend([node]),
+            Fault::AllDisksFull => {
+                desired.full_disks.extend(ids());
+                desired.has_expensive_requests = true;
+            }
+            Fault::ClockJump(node, seconds) => *desired.clocks.entry(*node).or_default() += seconds,
+            Fault::AllClocksJump(seconds) => desired
+                .clocks
+                .values_mut()
+                .for_each(|ahead| *ahead += seconds),
+            Fault::ExpensiveRequests => desired.has_expensive_requests = true,
             Fault::Break(_) | Fault::RollingRestart | Fault::Replace(_) => {}
         }
     }
@@ -398,9 +460,9 @@ mod tests {
     }
 
     #[test]
-    fn long_fault_plan_contains_all_fault_kinds_and_overlaps() {
+    fn three_minute_plan_has_every_kind_and_overlapping_faults() {
         for seed in 0..50 {
-            let steps = plan(seed, 3, Duration::from_secs(120), &Kind::ALL);
+            let steps = plan(seed, 3, Duration::from_secs(180), &Kind::ALL);
             let kinds: BTreeSet<_> = faults(&steps).iter().map(|fault| fault.kind()).collect();
             assert_eq!(kinds.len(), Kind::ALL.len(), "seed {seed}: {kinds:?}");
         }
@@ -454,7 +516,7 @@ mod tests {
                 .values()
                 .all(|&state| state == LinkState::default())
         );
-        assert!(desired.majority && !desired.disk_is_full);
+        assert!(desired.majority && desired.full_disks.is_empty());
     }
 
     #[test]

@@ -30,7 +30,7 @@ pub(crate) struct Summary {
     /// Number of keys whose history became invalid with the last read, because an acknowledged write was lost or a refused one took effect.
     lost_acknowledged_writes: usize,
     faults: BTreeMap<Kind, u64>,
-    stopped_by_full_disk: u64,
+    ttls_measured: u64,
     skipped: Vec<String>,
     longest_unavailability_s: f64,
     longest_unavailability_with_majority_s: f64,
@@ -66,7 +66,7 @@ impl Summary {
             not_done: counts.not_done,
             lost_acknowledged_writes: verdicts.lost,
             faults: director.injected.clone(),
-            stopped_by_full_disk: director.stopped_by_full_disk,
+            ttls_measured: director.ttls_measured,
             skipped,
             longest_unavailability_s: unavailable.longest.as_secs_f64(),
             longest_unavailability_with_majority_s: unavailable.longest_with_majority.as_secs_f64(),
@@ -176,6 +176,11 @@ impl fmt::Display for Summary {
                 figures.dependencies
             )?,
         }
+        writeln!(
+            f,
+            "TTLs measured across a clock jump: {}",
+            self.ttls_measured
+        )?;
         writeln!(f, "faults: {}", self.faults.values().sum::<u64>())?;
         for kind in Kind::ALL {
             let count = self.faults.get(&kind).copied().unwrap_or_default();
@@ -186,14 +191,6 @@ impl fmt::Display for Summary {
             "{} kinds skipped: {}",
             self.skipped.len(),
             self.skipped.join("; ")
-        )?;
-        if self.stopped_by_full_disk > 0 {
-            write!(
-                f,
-                "\na node stopped {} times because its disk was full, and restarted when there was space",
-                self.stopped_by_full_disk
-            )?;
-        }
-        Ok(())
+        )
     }
 }
