@@ -48,7 +48,7 @@ impl Setup {
     /// Returns the default settings of a store.
     pub(crate) fn default_of(side: Side) -> Self {
         let election_timeout_ms = match side {
-            Side::Kvs => 150,
+            Side::Kvs => 500,
             Side::Etcd => 1000,
         };
         Self {

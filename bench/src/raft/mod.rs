@@ -24,8 +24,8 @@ const WRITERS: [usize; 4] = [1, 16, 64, 256];
 /// Number of concurrent reading clients.
 const READERS: usize = 64;
 
-/// The clusters in the failover measurement: etcd with its default election timeout, kvs-node with the same timeout, and kvs-node with the timeout
-/// from section 9.3 of the Raft paper.
+/// The clusters in the failover measurement: etcd with its default election timeout, kvs-node with the same timeout, and kvs-node with its own
+/// default.
 const FAILOVERS: [Setup; 3] = [
     Setup {
         side: Side::Etcd,
@@ -37,7 +37,7 @@ const FAILOVERS: [Setup; 3] = [
     },
     Setup {
         side: Side::Kvs,
-        election_timeout_ms: 150,
+        election_timeout_ms: 500,
     },
 ];
 

@@ -4,13 +4,12 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
-use std::time::Instant;
 
 use commands::Version;
 use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::net::TcpListener;
-use tokio::task::JoinSet;
+use tokio::task::{JoinError, JoinSet};
 use tonic::service::Routes;
 
 use crate::base::access::{AccessError, Guard};
@@ -19,18 +18,18 @@ use crate::base::authentication::Authenticator;
 use crate::base::config::{CommonSettings, Config};
 use crate::base::handshake::LogRateLimiter;
 use crate::base::http_listener::Gate;
-use crate::base::tls::{AddressError, is_local};
+use crate::base::tls::is_local;
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
 use crate::bootstrap::join::{bootstrap_or_join, member};
 use crate::data_dir::DataDirError;
-use crate::data_dir::engines::StateDirs;
 use crate::data_dir::identity::{Claim, Identity};
-use crate::data_dir::open::{open, open_states};
+use crate::data_dir::open::open_states;
 use crate::node::cluster_state::{ClusterState, Shared};
-use crate::node::peers::{Peers, Service};
-use crate::node::request_queue::{NodeHandle, RequestReceiver};
-use crate::node::thread::{Node, NodeError};
+use crate::node::peers::Service;
+use crate::node::request_queue::NodeHandle;
+use crate::node::supervisor::{Supervisor, report_damage};
+use crate::node::thread::NodeError;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
 
@@ -71,9 +70,6 @@ pub enum RunError {
     /// The node did not become a member of a cluster.
     #[error(transparent)]
     Bootstrap(#[from] BootstrapError),
-    /// The address of a peer cannot be used.
-    #[error("the address of a peer cannot be used: {0}")]
-    PeerAddress(AddressError),
     /// This node was removed from its cluster.
     #[error(
         "node {0} was removed from its cluster and cannot return: delete its data directory, and start a new node with --join and an --id that was never used"
@@ -97,6 +93,7 @@ impl RunError {
             | Self::MetricsNotLoopback(_)
             | Self::Token(_)
             | Self::Bootstrap(BootstrapError::Token(_) | BootstrapError::TokenNeeded) => 2,
+            Self::Node(NodeError::PeerAddress(_)) => 1,
             Self::Node(_) => 3,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
                 if error.is_fatal() =>
@@ -158,18 +155,18 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     }
     let (identity, token) = member?;
     shared.settle(&identity, &token);
-    let node = start(
-        &config,
-        &identity,
-        shared.clone(),
-        inbox.clone(),
-        incoming,
-        &states,
-    )?;
-    let thread = node
-        .spawn()
-        .map_err(|error| RunError::Service(error.to_string()))?;
-    let mut ended = tokio::task::spawn_blocking(move || thread.join());
+    let opened = open_states(&config.data_dir, config.segment_bytes).map_err(DataDirError::from)?;
+    services.spawn(report_damage(opened.clone(), inbox.clone()));
+    let supervisor = Supervisor {
+        config: config.clone(),
+        settings: settings(&config, &identity),
+        // From now on this node can receive snapshots.
+        states: states.get_or_init(|| opened).clone(),
+        shared: shared.clone(),
+        inbox: inbox.clone(),
+        incoming: Arc::new(incoming),
+    };
+    let mut ended = tokio::task::spawn_blocking(|| supervisor.run());
     let clients = redis::serve(listener, inbox.clone(), guard, connections.clients, limits);
     services.spawn(clients);
     services.spawn(require_proofs_after_upgrade(shared, config.data_dir));
@@ -280,46 +277,16 @@ fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize
     }
 }
 
-/// Opens the log and the state machine, and returns a node that is ready to run.
-fn start(
-    config: &Config,
-    identity: &Identity,
-    shared: Shared,
-    inbox: NodeHandle,
-    incoming: RequestReceiver,
-    found: &OnceLock<StateDirs>,
-) -> Result<Node, RunError> {
-    let started = Instant::now();
-    let (dir, segment_bytes) = (&config.data_dir, config.segment_bytes);
-    let states = open_states(dir, segment_bytes).map_err(DataDirError::from)?;
-    let settings = settings(config, identity);
-    let (replica, log) = open(dir, identity, settings, segment_bytes, states.engine())?;
-    // From now on this node can receive snapshots.
-    let _ = found.set(states);
-    let peers = Peers::connect(
-        &identity.cluster_text(),
-        config.id,
-        inbox.clone(),
-        &identity.places,
-        &config.peers(),
-        shared.look().authenticator.clone(),
-        CommonSettings::of(config),
-    );
-    let peers = peers.map_err(RunError::PeerAddress)?;
-    Ok(Node::new(
-        replica, log, peers, shared, inbox, incoming, started,
-    ))
-}
-
-type Joined = Result<std::thread::Result<Result<Stop, NodeError>>, tokio::task::JoinError>;
-
-fn ended_with(joined: Joined, node: NodeId) -> Result<(), RunError> {
+fn ended_with(
+    joined: Result<Result<Stop, NodeError>, JoinError>,
+    node: NodeId,
+) -> Result<(), RunError> {
     match joined {
-        Ok(Ok(ended)) => match ended? {
-            Stop::Asked => Ok(()),
-            Stop::Removed => Err(RunError::Removed(node)),
-        },
-        Ok(Err(_)) | Err(_) => Err(RunError::Service("the node's thread panicked".into())),
+        Ok(Ok(Stop::Asked)) => Ok(()),
+        Ok(Ok(Stop::Removed)) => Err(RunError::Removed(node)),
+        Ok(Err(NodeError::DataDir(error))) => Err(error.into()),
+        Ok(Err(error)) => Err(error.into()),
+        Err(_) => Err(RunError::Service("the node's thread panicked".into())),
     }
 }
 

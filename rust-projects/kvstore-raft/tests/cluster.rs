@@ -1,9 +1,11 @@
 //! A cluster of three nodes: every node serves every client, and no write is lost when the leader dies.
 
+#![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
+
 mod support;
 
 use support::place;
-use test_support::{FakeClock, Process, call, connect, info_number, leader, skip};
+use test_support::{FakeClock, Place, Process, call, connect, info_number, leader, skip};
 use wire::Reply;
 
 #[test]
@@ -75,4 +77,71 @@ fn node_with_a_wrong_clock_reports_it() {
     ];
     place.logs(3, "the clock of this node differs");
     assert!(info_number(place.port(3), "clock_skew_ms") > 3_000_000);
+}
+
+/// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its disk.
+fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
+    nodes[1].terminate().unwrap();
+    for file in std::fs::read_dir(place.data_dir(2).join("state")).unwrap() {
+        let path = file.unwrap().path();
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some("hint") if removes_hints => std::fs::remove_file(path).unwrap(),
+            Some("segment") => {
+                let mut content = std::fs::read(&path).unwrap();
+                if let Some(at) = content.windows(8).rposition(|bytes| bytes == b"precious") {
+                    content[at] ^= 1;
+                    std::fs::write(path, content).unwrap();
+                }
+            }
+            _ => {}
+        }
+    }
+    (place, nodes)
+}
+
+/// Starts node 2, and checks that it repairs itself and has `value`.
+fn assert_repaired(place: &Place, node: &mut Process, value: &str) {
+    node.restart().unwrap();
+    place.logs(2, "repaired the state");
+    assert_eq!(
+        place.ask(2, &["GET", "photo"]),
+        Reply::bulk(value.to_owned())
+    );
+}
+
+#[test]
+fn read_of_a_damaged_value_waits_for_the_repair() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    nodes[1].restart().unwrap();
+    let mut client = connect(place.port(2));
+    call(&mut client, &["READONLY"]);
+    assert_eq!(
+        call(&mut client, &["GET", "photo"]),
+        Reply::bulk("precious")
+    );
+    place.logs(2, "repaired the state");
+}
+
+#[test]
+fn damaged_value_is_repaired_although_no_client_reads_it() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    assert_repaired(&place, &mut nodes[1], "precious");
+}
+
+#[test]
+fn damaged_value_is_repaired_when_a_log_entry_changes_it() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    place.ask(1, &["SETRANGE", "photo", "8", "!"]);
+    assert_repaired(&place, &mut nodes[1], "precious!");
+}
+
+#[test]
+fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
+    let (place, mut nodes) = cluster_with_damaged_value(true);
+    place.ask(1, &["GET", "photo"]);
+    nodes[2].kill();
+    assert_repaired(&place, &mut nodes[1], "precious");
 }

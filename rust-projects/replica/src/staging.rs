@@ -39,7 +39,8 @@ pub trait Staging: Send {
 pub struct SnapshotReceiver {
     staging: Box<dyn Staging>,
     filling: SnapshotWriter,
-    last: LogId,
+    /// The entry with which the snapshot must end; `None` if any entry is accepted.
+    last: Option<LogId>,
 }
 
 impl fmt::Debug for SnapshotReceiver {
@@ -57,7 +58,17 @@ impl SnapshotReceiver {
         Self {
             staging,
             filling: SnapshotWriter::default(),
-            last: snapshot.last,
+            last: Some(snapshot.last),
+        }
+    }
+
+    /// Creates a receiver that writes a snapshot with any last entry to `staging`.
+    #[must_use]
+    pub fn unannounced(staging: Box<dyn Staging>) -> Self {
+        Self {
+            staging,
+            filling: SnapshotWriter::default(),
+            last: None,
         }
     }
 
@@ -81,7 +92,7 @@ impl SnapshotReceiver {
             last,
         } = self;
         let own = filling.finish(&**staging.engine(), |_| {})?;
-        if own.applied != last {
+        if last.is_some_and(|last| last != own.applied) {
             return Err(StreamError::Other.into());
         }
         Ok(ReceivedSnapshot { staging, own })
@@ -107,6 +118,14 @@ impl ReceivedSnapshot {
     #[must_use]
     pub fn last(&self) -> LogId {
         self.own.applied
+    }
+
+    /// Replaces the state of a replica that is not running. The snapshot must include all entries that were deleted from the replica's log.
+    ///
+    /// # Errors
+    /// As [`Staging::switch`].
+    pub fn replace_state(self) -> storage::Result<()> {
+        self.staging.switch().map(drop)
     }
 }
 

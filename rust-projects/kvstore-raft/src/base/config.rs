@@ -36,7 +36,7 @@ pub struct Config {
     pub peers: Vec<(NodeId, String)>,
     /// Election timeout in milliseconds, randomised up to twice this value. Must be the same on all nodes, and longer than a round trip plus
     /// a disk write
-    #[arg(long = "election-timeout-ms", value_name = "MS", default_value = "150",
+    #[arg(long = "election-timeout-ms", value_name = "MS", default_value = "500",
         value_parser = clap::value_parser!(u64).range(10..=60_000).map(Duration::from_millis))]
     pub election_timeout: Duration,
     /// Size of a file of the log or the store, in MiB. The log is compacted when it reaches this size

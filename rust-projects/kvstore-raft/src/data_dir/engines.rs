@@ -29,8 +29,8 @@ struct Inner {
 
 #[derive(Debug)]
 struct Places {
-    /// Number of the engine in use, and the engine itself.
-    live: (u32, LogEngine),
+    /// Number of the engine in use, and the engine itself or the damage that prevents opening it.
+    live: (u32, storage::Result<LogEngine>),
     /// Numbers of the engines whose directories may contain files: the engine in use, and those that are being filled or emptied.
     taken: BTreeSet<u32>,
 }
@@ -95,7 +95,10 @@ impl StateDirs {
         // An earlier process may have ended before it synced the directory. Make the entry of `STATE` durable before the files of other
         // engines are deleted.
         files.sync_dir(dir)?;
-        let engine = LogEngine::open(&dir.join(name(number)), options.clone())?;
+        let engine = match LogEngine::open(&dir.join(name(number)), options.clone()) {
+            Err(damage @ storage::Error::Corrupt { .. }) => Err(damage),
+            opened => Ok(opened?),
+        };
         for other in 0.. {
             let path = dir.join(name(other));
             if !files.exists(&path)? && other > number {
@@ -117,8 +120,16 @@ impl StateDirs {
     }
 
     /// Returns the engine in use.
-    pub(crate) fn engine(&self) -> Arc<dyn StateEngine> {
-        Arc::new(self.0.places().live.1.clone())
+    ///
+    /// # Errors
+    /// The engine is too damaged to be opened.
+    pub(crate) fn engine(&self) -> storage::Result<Arc<dyn StateEngine>> {
+        Ok(Arc::new(self.0.places().live.1.clone()?))
+    }
+
+    /// Returns the damage that the engine in use has found in the background.
+    pub(crate) fn damage(&self) -> Option<storage::Error> {
+        self.0.places().live.1.as_ref().ok()?.damage()
     }
 
     /// Creates an empty engine beside the one in use.
@@ -162,11 +173,11 @@ impl Inner {
     }
 
     /// Closes an engine that is not in use, and empties its directory. This is slow, so it usually runs on another thread.
-    fn put_away(self: Arc<Self>, number: u32, engine: LogEngine) {
+    fn put_away(self: Arc<Self>, number: u32, engine: Option<LogEngine>) {
         let is_background = self.options.background;
         let work = move || {
             // The data is deleted next, so an error does not matter.
-            let _ = engine.close();
+            let _ = engine.map(|engine| engine.close());
             if let Err(error) = empty(&*self.options.files, &self.path(number)) {
                 let dir = self.path(number);
                 tracing::warn!(dir = %dir.display(), %error, "cannot remove an unused directory of the state machine");
@@ -204,8 +215,8 @@ impl Staging for StagedEngine {
             .files
             .write_durably(&pointer(&inner.dir), text.as_bytes())?;
         if let Some(engine) = engine {
-            let former = std::mem::replace(&mut inner.places().live, (self.number, engine));
-            inner.put_away(former.0, former.1);
+            let former = std::mem::replace(&mut inner.places().live, (self.number, Ok(engine)));
+            inner.put_away(former.0, former.1.ok());
         }
         Ok(Arc::clone(&self.shared))
     }
@@ -214,7 +225,7 @@ impl Staging for StagedEngine {
 impl Drop for StagedEngine {
     fn drop(&mut self) {
         if let Some(engine) = self.engine.take() {
-            Arc::clone(&self.inner).put_away(self.number, engine);
+            Arc::clone(&self.inner).put_away(self.number, Some(engine));
         }
     }
 }
@@ -270,35 +281,35 @@ mod tests {
     fn replacing_the_engine_is_durable_and_keeps_open_snapshots() {
         let files = FaultFs::new();
         let states = open(&files).unwrap();
-        fill(&*states.engine(), "old").unwrap();
-        let view = states.engine().snapshot().unwrap();
+        fill(&*states.engine().unwrap(), "old").unwrap();
+        let view = states.engine().unwrap().snapshot().unwrap();
         for (number, text) in [(1, "new"), (0, "newer"), (1, "newest")] {
             let staging = states.stage().unwrap();
             fill(&**staging.engine(), text).unwrap();
             let engine = staging.switch().unwrap();
             assert_eq!(found(&*engine).as_deref(), Some(text));
-            assert_eq!(found(&*states.engine()).as_deref(), Some(text));
+            assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some(text));
             assert_eq!(states.0.places().live.0, number);
             assert_eq!(files_in(&files, 1 - number), 0);
         }
         assert_eq!(found(&*view).as_deref(), Some("old"));
         drop(states);
         let states = open(&files.crash(CrashMode::LoseAll)).unwrap();
-        assert_eq!(found(&*states.engine()).as_deref(), Some("newest"));
+        assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some("newest"));
     }
 
     #[test]
     fn unused_replacement_engine_leaves_no_files() {
         let files = FaultFs::new();
         let states = open(&files).unwrap();
-        fill(&*states.engine(), "old").unwrap();
+        fill(&*states.engine().unwrap(), "old").unwrap();
         let first = states.stage().unwrap();
         let second = states.stage().unwrap();
         fill(&**first.engine(), "new").unwrap();
         fill(&**second.engine(), "newer").unwrap();
         drop((first, second));
         assert_eq!((files_in(&files, 1), files_in(&files, 2)), (0, 0));
-        assert_eq!(found(&*states.engine()).as_deref(), Some("old"));
+        assert_eq!(found(&*states.engine().unwrap()).as_deref(), Some("old"));
         assert_eq!(states.0.places().taken, [0].into());
     }
 
@@ -316,7 +327,7 @@ mod tests {
     #[test]
     fn engine_replacement_is_atomic_if_power_fails() {
         let start = FaultFs::new();
-        fill(&*open(&start).unwrap().engine(), "old").unwrap();
+        fill(&*open(&start).unwrap().engine().unwrap(), "old").unwrap();
         let rehearsal = start.fork();
         let before = rehearsal.operations();
         two_switches(&rehearsal).unwrap();
@@ -338,7 +349,8 @@ mod tests {
                 drop(open(&killed).unwrap());
                 for files in [files.crash(mode), killed.crash(mode)] {
                     let states = open(&files).unwrap();
-                    let text = found(&*states.engine()).expect("the directory contains a state");
+                    let text =
+                        found(&*states.engine().unwrap()).expect("the directory contains a state");
                     let live = states.0.places().live.0;
                     assert!((0..3).all(|other| other == live || files_in(&files, other) == 0));
                     // Check that the engine can still be replaced after the power failure.

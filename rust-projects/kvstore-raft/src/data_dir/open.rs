@@ -64,11 +64,7 @@ pub(crate) fn open(
     engine: Arc<dyn StateEngine>,
 ) -> Result<(Replica, RaftLog), DataDirError> {
     let seed = RandomState::new().hash_one(identity.node);
-    let options = raft_log::Options {
-        segment_bytes,
-        ..raft_log::Options::default()
-    };
-    let (mut log, found) = RaftLog::open(Arc::new(RealFs), &log_dir(dir), options)?;
+    let (mut log, found) = open_log(dir, segment_bytes)?;
     if let Some(cut) = &found.tail {
         tracing::warn!(file = %cut.path.display(), offset = cut.offset, bytes = cut.bytes, "removed an incomplete write from the end of the log");
     }
@@ -88,6 +84,27 @@ pub(crate) fn open(
         log.sync()?;
     }
     Ok((replica, log))
+}
+
+fn open_log(
+    dir: &Path,
+    segment_bytes: u64,
+) -> Result<(RaftLog, raft_log::Recovered), raft_log::Error> {
+    let options = raft_log::Options {
+        segment_bytes,
+        ..raft_log::Options::default()
+    };
+    RaftLog::open(Arc::new(RealFs), &log_dir(dir), options)
+}
+
+/// Returns the index of the last entry that was deleted from the log. The log must not be open.
+pub(crate) fn compacted_index(dir: &Path, segment_bytes: u64) -> Result<raft::Index, DataDirError> {
+    let (_, found) = open_log(dir, segment_bytes)?;
+    let base = found
+        .groups
+        .get(&GROUP)
+        .and_then(|group| group.base.as_ref());
+    Ok(base.map_or(0, |base| base.last.index))
 }
 
 fn recovered(identity: &Identity, mut found: raft_log::Recovered) -> Recovered {

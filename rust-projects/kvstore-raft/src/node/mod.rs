@@ -2,7 +2,9 @@
 
 pub(crate) mod cluster_state;
 mod events;
+mod keep_alive;
 pub(crate) mod peers;
 pub(crate) mod request_queue;
 pub(crate) mod snapshots;
+pub(crate) mod supervisor;
 pub(crate) mod thread;

@@ -16,12 +16,14 @@ use raft::{Message, NodeId, Refused};
 use replica::{PeerMessage, Registry, Snapshot};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::snapshots;
-use crate::base::authentication::{Authenticator, ProofError};
+use super::{keep_alive, snapshots};
+use crate::base::authentication::ProofError;
 use crate::base::config::CommonSettings;
 use crate::base::connections::Connection;
 use crate::base::handshake::{LogRateLimiter, distrust};
@@ -61,8 +63,8 @@ pub(crate) struct Peers {
     /// Peers whose address was set with `--peer`. This address is used instead of the one that the peer announces, for example to connect
     /// through a proxy.
     given: BTreeSet<NodeId>,
-    authenticator: Authenticator,
-    settings: CommonSettings,
+    shared: Shared,
+    election_timeout: Duration,
 }
 
 /// A message for a peer. If it is a client's forwarded request, it also holds a part of the quota for forwarded requests until it is passed
@@ -77,31 +79,29 @@ struct Link {
 }
 
 impl Peers {
-    /// Starts connecting to the peers at `places` and `given`, which contain addresses `host:port`. Addresses in `places` may change later;
-    /// those in `given` are fixed. Must be called within a runtime.
+    /// Starts connecting to the peers at the addresses in this node's identity and in `given`. The addresses in `given` never change. Must be
+    /// called within a runtime.
     ///
     /// # Errors
     /// An address is invalid.
     pub(crate) fn connect(
-        cluster: &str,
-        id: NodeId,
+        shared: Shared,
         inbox: NodeHandle,
-        places: &BTreeMap<NodeId, String>,
         given: &BTreeMap<NodeId, String>,
-        authenticator: Authenticator,
-        settings: CommonSettings,
+        election_timeout: Duration,
     ) -> Result<Self, AddressError> {
+        let identity = shared.look().identity.clone();
         let mut peers = Self {
-            cluster: cluster.to_owned(),
-            id,
+            cluster: identity.cluster_text(),
+            id: identity.node,
             runtime: Handle::current(),
             inbox,
             links: BTreeMap::new(),
             given: given.keys().copied().collect(),
-            authenticator,
-            settings,
+            shared,
+            election_timeout,
         };
-        for (&peer, address) in places.iter().chain(given) {
+        for (&peer, address) in identity.places.iter().chain(given) {
             peers.link(peer, address)?;
         }
         Ok(peers)
@@ -109,15 +109,19 @@ impl Peers {
 
     fn link(&mut self, peer: NodeId, address: &str) -> Result<(), AddressError> {
         let _in_runtime = self.runtime.enter();
-        let channel = self.authenticator.channel(address)?;
+        let view = self.shared.look();
+        let channel = view.authenticator.channel(address)?;
         let (queue, receiver) = mpsc::channel(QUEUE);
-        tokio::spawn(keep_sending(
-            peer,
-            channel.clone(),
-            receiver,
-            self.inbox.clone(),
-            self.settings.clone(),
-        ));
+        let (inbox, settings) = (self.inbox.clone(), view.settings.clone());
+        let messages = keep_sending(peer, channel.clone(), receiver, inbox, settings);
+        let (separate, shared) = (view.authenticator.channel(address)?, self.shared.clone());
+        let keep_alives = keep_alive::send(peer, separate, shared, self.election_timeout);
+        tokio::spawn(async {
+            tokio::select! {
+                () = messages => {}
+                () = keep_alives => {}
+            }
+        });
         let link = Link {
             address: address.to_owned(),
             queue,
@@ -217,7 +221,7 @@ fn busy(message: &PeerMessage) -> Option<PeerMessage> {
     })
 }
 
-fn client(channel: Channel) -> PeerClient<Channel> {
+pub(super) fn client(channel: Channel) -> PeerClient<Channel> {
     PeerClient::new(channel)
         .max_encoding_message_size(MAX_MESSAGE_BYTES)
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
@@ -319,6 +323,17 @@ impl Service {
         }
     }
 
+    /// Refuses a request unless it comes from a member of this cluster.
+    fn check_member(&self, cluster: &str, from: NodeId) -> Result<(), Status> {
+        let view = self.shared.look();
+        match cluster == view.cluster && !view.registry.is_removed(from) {
+            true => Ok(()),
+            false => Err(Status::permission_denied(format!(
+                "node {from} is not a member of this cluster"
+            ))),
+        }
+    }
+
     fn accept(
         &self,
         message: pb::Message,
@@ -366,6 +381,20 @@ impl Service {
     }
 }
 
+/// The node that sends a stream of messages. Dropping this value tells the node's thread that the stream has ended.
+struct StreamSender<'a> {
+    node: Option<NodeId>,
+    inbox: &'a NodeHandle,
+}
+
+impl Drop for StreamSender<'_> {
+    fn drop(&mut self) {
+        if let Some(node) = self.node {
+            self.inbox.send(NodeRequest::Disconnected(node));
+        }
+    }
+}
+
 fn stopped() -> Status {
     Status::unavailable("this node has stopped")
 }
@@ -383,6 +412,36 @@ impl Peer for Service {
         founding::answer(&view.identity, &view.founders, view.api, asked).map(Response::new)
     }
 
+    async fn keep_alive(&self, request: Request<pb::Alive>) -> Result<Response<pb::End>, Status> {
+        let alive = request.get_ref();
+        self.check_member(&alive.cluster, alive.from)?;
+        self.inbox.keep_alives().record(alive);
+        Ok(Response::new(pb::End {}))
+    }
+
+    type FetchStream = BoxStream<pb::Chunk>;
+
+    async fn fetch(
+        &self,
+        request: Request<pb::FetchRequest>,
+    ) -> Result<Response<Self::FetchStream>, Status> {
+        let request = request.get_ref();
+        self.check_member(&request.cluster, request.from)?;
+        let snapshot = self.inbox.export().await.ok_or_else(stopped)?;
+        let snapshot = snapshot.map_err(|error| Status::internal(error.to_string()))?;
+        if snapshot.meta.last.index < request.min_index {
+            return Err(Status::unavailable("the node lacks too many log entries"));
+        }
+        let chunk = |data| pb::Chunk {
+            message: None,
+            data,
+        };
+        let pieces = ReceiverStream::new(snapshots::pieces(snapshot));
+        Ok(Response::new(Box::pin(
+            pieces.map(move |piece| piece.map(chunk)),
+        )))
+    }
+
     async fn messages(
         &self,
         request: Request<Streaming<pb::Message>>,
@@ -390,9 +449,14 @@ impl Peer for Service {
         let connection = Arc::clone(Connection::of(request.extensions()));
         let mut settings = request.metadata().get(SETTINGS).cloned();
         let mut stream = request.into_inner();
+        let mut sender = StreamSender {
+            node: None,
+            inbox: &self.inbox,
+        };
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
             let (from, message) = self.accept(message, &connection)?;
+            sender.node = Some(from);
             if let Some(settings) = settings.take() {
                 self.compare_settings(from, settings.to_str().unwrap_or_default());
             }
@@ -446,6 +510,16 @@ mod tests {
 
     use super::*;
 
+    fn connect(
+        inbox: NodeHandle,
+        places: BTreeMap<NodeId, String>,
+        given: &BTreeMap<NodeId, String>,
+    ) -> Peers {
+        let mut state = crate::node::cluster_state::ClusterState::default();
+        (state.identity.node, state.identity.places) = (1, places);
+        Peers::connect(Shared::new(state), inbox, given, Duration::from_secs(1)).unwrap()
+    }
+
     fn registry(places: &[(NodeId, &str)]) -> Registry {
         let members = places.iter().map(|&(node, address)| {
             let member = Member {
@@ -462,16 +536,7 @@ mod tests {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let places = [(3, "127.0.0.1:3".to_owned())].into();
         let (inbox, _) = NodeHandle::new();
-        let mut peers = Peers::connect(
-            "",
-            1,
-            inbox,
-            &places,
-            &given,
-            Authenticator::default(),
-            CommonSettings::default(),
-        )
-        .unwrap();
+        let mut peers = connect(inbox, places, &given);
         peers.learn(&registry(&[
             (1, "127.0.0.1:71"),
             (2, "127.0.0.1:72"),
@@ -506,16 +571,7 @@ mod tests {
         let given = [(2, "127.0.0.1:2".to_owned())].into();
         let (inbox, _incoming) = NodeHandle::new();
         let none = BTreeMap::new();
-        let mut peers = Peers::connect(
-            "",
-            1,
-            inbox,
-            &none,
-            &given,
-            Authenticator::default(),
-            CommonSettings::default(),
-        )
-        .unwrap();
+        let mut peers = connect(inbox, none, &given);
         // No message leaves the queue during this test, because the test never yields to the runtime.
         let room = |count, bytes| Quota::new(Limit { count, bytes });
         let refusal = |attempt| {

@@ -25,7 +25,9 @@ use resp_server::{Client, Memory};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::Reply;
 
+use super::keep_alive::Arrivals;
 use crate::base::metrics::{Consistency, Metrics};
+use crate::data_dir::engines::StateDirs;
 
 /// Limits on client requests that are not answered yet.
 const CLIENTS: Limit = Limit {
@@ -132,6 +134,10 @@ pub(crate) enum NodeRequest {
     Executed(replica::JobResult),
     /// A peer's message.
     Peer(NodeId, PeerMessage),
+    /// The end of a peer's stream of messages.
+    Disconnected(NodeId),
+    /// Asks the node to stop for a repair if the engine in use has found damage.
+    CheckDamage(StateDirs),
     /// A snapshot that a peer has sent completely.
     Snapshot(Envelope, ReceivedSnapshot),
     /// The end of a snapshot transfer to a peer; true if the snapshot was delivered.
@@ -245,6 +251,7 @@ impl Queues {
 struct Waiting {
     queues: Mutex<Queues>,
     arrived: Condvar,
+    keep_alives: Arrivals,
 }
 
 impl Waiting {
@@ -316,6 +323,11 @@ impl NodeHandle {
             metrics: Arc::default(),
         };
         (inbox, RequestReceiver(waiting))
+    }
+
+    /// Returns the keep-alives of peers. They do not wait in a queue.
+    pub(super) fn keep_alives(&self) -> &Arrivals {
+        &self.waiting.keep_alives
     }
 
     /// Returns the node's metrics.

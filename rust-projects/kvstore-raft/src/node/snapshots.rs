@@ -19,6 +19,8 @@ use crate::data_dir::engines::StateDirs;
 const QUEUE: usize = 2;
 /// Time without progress after which a transfer is aborted.
 const STALLED: Duration = Duration::from_secs(30);
+/// Time within which a peer must begin to send a requested snapshot.
+const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reads a snapshot on a separate thread, a few chunks ahead of the consumer.
 pub(crate) fn pieces(snapshot: Snapshot) -> mpsc::Receiver<Result<Bytes, Status>> {
@@ -78,14 +80,33 @@ pub(crate) async fn receive(
     states: StateDirs,
     snapshot: SnapshotMeta,
     first: Bytes,
-    mut chunks: Streaming<pb::Chunk>,
+    chunks: Streaming<pb::Chunk>,
 ) -> Result<ReceivedSnapshot, Status> {
-    let mut receiving = on_disk(move || {
+    let receiving = on_disk(move || {
         let mut receiving = SnapshotReceiver::new(states.stage()?, &snapshot);
         receiving.take(&first)?;
         Ok(receiving)
     })
     .await?;
+    receive_rest(receiving, chunks).await
+}
+
+/// Asks a peer for a snapshot, and writes it to an engine beside the one in use.
+pub(super) async fn fetch(
+    mut client: PeerClient<Channel>,
+    request: pb::FetchRequest,
+    states: StateDirs,
+) -> Result<ReceivedSnapshot, Status> {
+    let response = tokio::time::timeout(FETCH_TIMEOUT, client.fetch(request)).await;
+    let response = response.map_err(|_| Status::deadline_exceeded("the node did not answer"))??;
+    let receiving = on_disk(move || Ok(SnapshotReceiver::unannounced(states.stage()?))).await?;
+    receive_rest(receiving, response.into_inner()).await
+}
+
+async fn receive_rest(
+    mut receiving: SnapshotReceiver,
+    mut chunks: Streaming<pb::Chunk>,
+) -> Result<ReceivedSnapshot, Status> {
     loop {
         let chunk = tokio::time::timeout(STALLED, chunks.message()).await;
         let chunk = chunk

@@ -11,13 +11,13 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, mpsc};
-use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use raft::{Index, Message, NodeId};
+use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
-    Actions, Answer, Client, Event, Job, MachineError, Now, PeerMessage, Replica, StateEngine, Stop,
+    Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
+    StateEngine, Stop,
 };
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
@@ -28,6 +28,9 @@ use super::request_queue::{
 };
 use crate::base::metrics::Consistency;
 use crate::base::now_ms;
+use crate::base::tls::AddressError;
+use crate::data_dir::DataDirError;
+use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::GROUP;
 use crate::data_dir::safe_points;
 
@@ -50,6 +53,33 @@ pub enum NodeError {
     /// The engine cannot be synced.
     #[error("the state machine's engine failed: {0}")]
     Engine(#[from] storage::Error),
+    /// Scrubbing or compaction has found a damaged file of the state machine.
+    #[error(transparent)]
+    FoundDamage(storage::Error),
+    /// The log or the state machine cannot be opened.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The address of a peer cannot be used.
+    #[error("the address of a peer cannot be used: {0}")]
+    PeerAddress(#[from] AddressError),
+}
+
+impl NodeError {
+    /// Returns whether a file of the state machine is damaged. A copy from another node repairs this.
+    pub(super) fn is_damaged_state(&self) -> bool {
+        let error = match self {
+            Self::Engine(error) | Self::FoundDamage(error) => error,
+            Self::Machine(error) | Self::DataDir(DataDirError::Open(OpenError::Machine(error))) => {
+                match error {
+                    MachineError::Engine(error)
+                    | MachineError::Command(commands::Error::Storage(error)) => error,
+                    _ => return false,
+                }
+            }
+            _ => return false,
+        };
+        matches!(error, storage::Error::Corrupt { .. })
+    }
 }
 
 /// A client that waits for a response.
@@ -66,11 +96,11 @@ pub(crate) struct Node {
     peers: Peers,
     shared: Shared,
     inbox: NodeHandle,
-    incoming: RequestReceiver,
+    incoming: Arc<RequestReceiver>,
     clients: HashMap<Client, Waiting>,
     last_client: Client,
-    /// The queue of the thread that executes scripts; `None` until the node runs.
-    jobs: Option<mpsc::Sender<Job>>,
+    /// The queue of the thread that executes scripts.
+    jobs: mpsc::Sender<Job>,
     started: Instant,
     observer: Observer,
     /// The term, the leader and the region that this thread has last published to the services.
@@ -82,7 +112,7 @@ pub(crate) struct Node {
 }
 
 /// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
-fn spawn_script_thread(inbox: NodeHandle) -> std::io::Result<mpsc::Sender<Job>> {
+fn spawn_script_thread(inbox: NodeHandle) -> mpsc::Sender<Job> {
     let (sender, jobs) = mpsc::channel::<Job>();
     std::thread::Builder::new()
         .name("scripts".into())
@@ -91,8 +121,9 @@ fn spawn_script_thread(inbox: NodeHandle) -> std::io::Result<mpsc::Sender<Job>> 
             for job in jobs {
                 inbox.send(NodeRequest::Executed(job.run(&interpreter)));
             }
-        })?;
-    Ok(sender)
+        })
+        .expect("the operating system can start a thread");
+    sender
 }
 
 impl Node {
@@ -103,11 +134,12 @@ impl Node {
         peers: Peers,
         shared: Shared,
         inbox: NodeHandle,
-        incoming: RequestReceiver,
+        incoming: Arc<RequestReceiver>,
         started: Instant,
     ) -> Self {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
+            jobs: spawn_script_thread(inbox.clone()),
             observer: Observer::new(replica.core(), metrics),
             replica,
             log,
@@ -117,7 +149,6 @@ impl Node {
             incoming,
             clients: HashMap::new(),
             last_client: 0,
-            jobs: None,
             started,
             standing: Leadership::default(),
             actions: Vec::new(),
@@ -130,15 +161,8 @@ impl Node {
         node
     }
 
-    /// Runs the node on a thread of its own until it is stopped or fails.
-    pub(crate) fn spawn(mut self) -> std::io::Result<JoinHandle<Result<Stop, NodeError>>> {
-        self.jobs = Some(spawn_script_thread(self.inbox.clone())?);
-        std::thread::Builder::new()
-            .name("node".into())
-            .spawn(|| self.run())
-    }
-
-    fn run(mut self) -> Result<Stop, NodeError> {
+    /// Runs the node on the current thread until it is stopped or fails.
+    pub(super) fn run(mut self) -> Result<Stop, NodeError> {
         loop {
             if let Some(why) = self.stop {
                 self.close()?;
@@ -195,6 +219,8 @@ impl Node {
                     answer.tell(Answer::Replies(replies));
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
+                NodeRequest::Disconnected(peer) => self.disconnected(peer)?,
+                NodeRequest::CheckDamage(states) => check_damage(&states)?,
                 NodeRequest::Snapshot(envelope, staged) => {
                     self.step(Event::Snapshot(envelope, staged))?;
                 }
@@ -226,6 +252,12 @@ impl Node {
         Ok(())
     }
 
+    fn disconnected(&mut self, peer: NodeId) -> Result<(), NodeError> {
+        let now = self.started.elapsed();
+        self.replica.observe(peer, now, Liveness::Disconnected);
+        self.step(Event::Tick)
+    }
+
     fn client(&mut self, asker: ResponseSender, proposed: Option<Instant>) -> Client {
         self.last_client += 1;
         let waiting = Waiting { asker, proposed };
@@ -243,9 +275,13 @@ impl Node {
     /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps the writes for [`Node::carry_out`].
     fn step(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
+        for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
+            self.replica.observe(peer, arrived - self.started, hint);
+        }
         let mut actions = self.replica.step(now, event)?;
-        if let (Some(job), Some(jobs)) = (self.replica.take_job(), &self.jobs) {
-            jobs.send(job)
+        if let Some(job) = self.replica.take_job() {
+            self.jobs
+                .send(job)
                 .expect("the script thread runs as long as the node");
         }
         let mut turned_away = Vec::new();
@@ -368,10 +404,11 @@ impl Node {
         index: Index,
         synced: Result<(), storage::Error>,
     ) -> Result<(), NodeError> {
-        // Ignore errors of an engine that a snapshot has replaced: the snapshot is durable and contains its data.
-        if Arc::ptr_eq(engine, self.replica.machine().engine()) {
-            synced?;
+        // The sync of an engine that a snapshot has replaced says nothing about the current engine.
+        if !Arc::ptr_eq(engine, self.replica.machine().engine()) {
+            return self.step(Event::Flushed(0));
         }
+        synced?;
         self.step(Event::Flushed(index))
     }
 
@@ -422,4 +459,10 @@ impl Node {
         self.log.close()?;
         Ok(())
     }
+}
+
+fn check_damage(states: &StateDirs) -> Result<(), NodeError> {
+    states
+        .damage()
+        .map_or(Ok(()), |damage| Err(NodeError::FoundDamage(damage)))
 }

@@ -388,7 +388,12 @@ impl ClientHandler {
             Consistency::Write => Request::new(),
             Consistency::Read | Consistency::StaleRead => commands.clone(),
         };
-        let results = match self.ask_in_database(commands, kind).await {
+        let mut answer = self.ask_in_database(commands, kind).await;
+        if answer == Answer::Unknown && !reads.is_empty() {
+            // A repair of the state has interrupted the reads. It is safe to repeat them.
+            answer = self.ask_in_database(reads.clone(), kind).await;
+        }
+        let results = match answer {
             Answer::Replies(results) => results,
             other => vec![refusal(&other); count],
         };

@@ -1,0 +1,120 @@
+//! Keep-alives between the leader and its followers.
+//!
+//! Raft's heartbeats can wait behind large entries on the network, and behind slow commands on the node's thread. Keep-alives have their own
+//! connection and their own task, so they arrive on time. They only postpone timeouts: see [`raft::Liveness`].
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use proto::peer as pb;
+use proto::peer::peer_client::PeerClient;
+use raft::{Liveness, NodeId};
+use tonic::transport::Channel;
+
+use super::cluster_state::Shared;
+
+/// Number of keep-alives that a node sends to a peer within one election timeout.
+const PER_ELECTION_TIMEOUT: u32 = 5;
+
+/// The latest keep-alive of each peer with its time of arrival, until the node's thread takes it.
+#[derive(Default)]
+pub(crate) struct Arrivals(Mutex<BTreeMap<NodeId, (Instant, Liveness)>>);
+
+impl Arrivals {
+    pub(super) fn record(&self, alive: &pb::Alive) {
+        let hint = Liveness::KeepAlive {
+            term: alive.term,
+            leader: alive.leader,
+        };
+        let mut latest = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        latest.insert(alive.from, (Instant::now(), hint));
+    }
+
+    pub(super) fn take(&self) -> BTreeMap<NodeId, (Instant, Liveness)> {
+        std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
+    }
+}
+
+/// Sends keep-alives to `peer` whenever this node or `peer` is the leader. Never completes.
+pub(super) async fn send(
+    peer: NodeId,
+    channel: Channel,
+    shared: Shared,
+    election_timeout: Duration,
+) {
+    let mut client = PeerClient::new(channel);
+    loop {
+        tokio::time::sleep(election_timeout / PER_ELECTION_TIMEOUT).await;
+        let alive = {
+            let view = shared.look();
+            pb::Alive {
+                cluster: view.cluster.clone(),
+                from: view.identity.node,
+                term: view.standing.term,
+                leader: view.standing.leader.unwrap_or(0),
+            }
+        };
+        if alive.leader == alive.from || alive.leader == peer {
+            // Raft's timeouts deal with a peer that does not answer.
+            let _ = tokio::time::timeout(election_timeout, client.keep_alive(alive)).await;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use tokio::net::TcpListener;
+    use tonic::service::Routes;
+
+    use super::*;
+    use crate::base::http_listener::Gate;
+    use crate::base::token::Token;
+    use crate::node::cluster_state::ClusterState;
+    use crate::node::peers::{Peers, Service};
+    use crate::node::request_queue::{NodeHandle, NodeRequest};
+
+    /// Returns the state of a member of a cluster that node 1 leads in term 7.
+    fn member(node: NodeId) -> Shared {
+        let mut state = ClusterState::default();
+        (state.identity.node, state.identity.cluster) = (node, Some(1));
+        (state.standing.term, state.standing.leader) = (7, Some(1));
+        let (identity, shared) = (state.identity.clone(), Shared::new(state));
+        shared.settle(&identity, &Token::of(1));
+        shared
+    }
+
+    /// Neither node has a thread in this test, as if both threads were busy.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn follower_learns_whether_the_leader_is_running() {
+        let (follower, (inbox, incoming)) = (member(2), NodeHandle::new());
+        let service = Service::new(follower.clone(), inbox.clone(), &Arc::default());
+        let gate = Gate {
+            routes: Routes::new(service.server()).into_axum_router(),
+            authenticator: follower.look().authenticator.clone(),
+            blocks_tikv: false,
+            max_connections: 100,
+            max_memory_bytes: 1 << 20,
+            metrics: Arc::default(),
+            lines: Default::default(),
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let addresses = [(2, listener.local_addr().unwrap().to_string())].into();
+        tokio::spawn(gate.serve(listener));
+        let timeout = Duration::from_millis(500);
+        let leader = Peers::connect(member(1), NodeHandle::new().0, &addresses, timeout).unwrap();
+
+        let (_, hint) = test_support::until("a keep-alive arrives", || {
+            inbox.keep_alives().take().remove(&1)
+        });
+        assert_eq!(hint, Liveness::KeepAlive { term: 7, leader: 1 });
+
+        let next = || incoming.next(test_support::DEADLINE);
+        leader.send(2, replica::PeerMessage::Removed);
+        assert!(matches!(next(), Some(NodeRequest::Peer(1, _))));
+        drop(leader);
+        assert!(matches!(next(), Some(NodeRequest::Disconnected(1))));
+    }
+}
