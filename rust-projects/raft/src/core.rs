@@ -480,8 +480,18 @@ impl Core {
                     node,
                     matched: progress.matched,
                     heard: progress.heard,
+                    round: progress.round,
                 })
         })
+    }
+
+    /// Returns the number of the latest round of heartbeats in the current term; 0 if this server is not the leader.
+    #[must_use]
+    pub fn heartbeat_round(&self) -> u64 {
+        match &self.part {
+            RoleState::Leader(leader) => leader.reads.round,
+            _ => 0,
+        }
     }
 }
 
@@ -494,4 +504,6 @@ pub struct PeerProgress {
     pub matched: Index,
     /// The time at which the leader last heard from the member.
     pub heard: Time,
+    /// Number of the latest round of heartbeats that the member has answered.
+    pub round: u64,
 }

@@ -88,13 +88,23 @@ pub enum MembershipError {
     NotTaken(NodeId),
 }
 
-/// The condition under which an operator's command is complete.
+/// The condition under which an operator's command is complete, or can continue.
 #[derive(Debug)]
 enum Goal {
     /// This entry is applied, and no membership change is in progress.
     Applied(LogId),
     /// The server with this id is the leader.
     Leads(NodeId),
+    /// Enough servers have answered a later round of heartbeats than this one. The change is proposed only then, because a server that answered
+    /// earlier may have died since.
+    Answered(Change, u64),
+}
+
+/// A command that may change the voters.
+#[derive(Clone, Copy, Debug)]
+enum Change {
+    Promote(NodeId),
+    Remove(NodeId),
 }
 
 /// An operator's command that is in progress, and the client that waits for the answer.
@@ -149,18 +159,15 @@ impl Replica {
             self.refuse(client, Refused::NotLeader(self.core.leader()));
             return Ok(());
         }
-        match order {
-            Order::Add(node, member) => self.add(client, node, member),
-            Order::Promote(node) => match self.promotion(node) {
-                Ok(change) => self.order(client, change),
-                Err(why) => {
-                    self.decline(client, why);
-                    Ok(())
-                }
-            },
-            Order::Remove(node) => self.remove(client, node),
-            Order::Transfer(to) => self.hand_over(client, to),
-        }
+        let change = match order {
+            Order::Add(node, member) => return self.add(client, node, member),
+            Order::Transfer(to) => return self.hand_over(client, to),
+            Order::Promote(node) => Change::Promote(node),
+            Order::Remove(node) => Change::Remove(node),
+        };
+        let goal = Goal::Answered(change, self.core.heartbeat_round());
+        self.wait_for(client, goal, 2 * self.settings.raft.election_timeout);
+        Ok(())
     }
 
     /// Adds a server to the cluster. Proposes the membership first and the address second, because addresses are stored only for members.
@@ -207,7 +214,7 @@ impl Replica {
         (voters, learners)
     }
 
-    fn promotion(&self, node: NodeId) -> Result<Input, MembershipError> {
+    fn promotion(&self, node: NodeId, round: u64) -> Result<Input, MembershipError> {
         let (mut voters, mut learners) = self.members();
         if voters.contains(&node) {
             return Err(MembershipError::Votes(node));
@@ -222,16 +229,18 @@ impl Replica {
             return Err(MembershipError::Behind { node, behind });
         }
         voters.insert(node);
-        self.check_majority(&voters)?;
+        self.check_majority(&voters, round)?;
         Ok(Input::Change { voters, learners })
     }
 
     /// Returns an error if fewer than a majority of `voters`, the voters after a change, respond to the leader and have nearly all of its log. Without
-    /// such a majority, no further entry could be committed, not even one that undoes the change.
-    fn check_majority(&self, voters: &BTreeSet<NodeId>) -> Result<(), MembershipError> {
+    /// such a majority, no further entry could be committed, not even one that undoes the change. Only answers to heartbeats after `round` count.
+    fn check_majority(&self, voters: &BTreeSet<NodeId>, round: u64) -> Result<(), MembershipError> {
         let peers = self.core.progress();
         let responding: BTreeSet<_> = peers
-            .filter(|peer| self.responds(peer) && self.has_nearly_all_entries(peer))
+            .filter(|peer| {
+                peer.round > round && self.responds(peer) && self.has_nearly_all_entries(peer)
+            })
             .map(|peer| peer.node)
             .chain([self.core.id()])
             .filter(|node| voters.contains(node))
@@ -262,17 +271,42 @@ impl Replica {
         peer.matched > 0 && silence < self.settings.raft.election_timeout
     }
 
-    fn remove(&mut self, client: Client, node: NodeId) -> Result<(), MachineError> {
+    fn removal(&self, node: NodeId, round: u64) -> Result<Input, MembershipError> {
         let (mut voters, mut learners) = self.members();
-        let votes = voters.remove(&node);
-        if !votes && !learners.remove(&node) {
-            self.decline(client, MembershipError::NotAMember(node));
-            return Ok(());
+        if voters.remove(&node) {
+            self.check_majority(&voters, round)?;
+        } else if !learners.remove(&node) {
+            return Err(MembershipError::NotAMember(node));
         }
-        if votes && let Err(why) = self.check_majority(&voters) {
-            self.decline(client, why);
-            return Ok(());
+        Ok(Input::Change { voters, learners })
+    }
+
+    /// Proposes `change`, refuses it, or waits for more answers to the heartbeats after `round`.
+    fn continue_change(
+        &mut self,
+        order: Pending,
+        change: Change,
+        round: u64,
+    ) -> Result<(), MachineError> {
+        let input = match change {
+            Change::Promote(node) => self.promotion(node, round),
+            Change::Remove(node) => self.removal(node, round),
+        };
+        match (input, change) {
+            _ if !self.is_leader() => {
+                self.refuse(order.client, Refused::NotLeader(self.core.leader()))
+            }
+            (Ok(input), Change::Promote(_)) => self.order(order.client, input)?,
+            (Ok(input), Change::Remove(node)) => self.remove(order.client, node, input)?,
+            (Err(MembershipError::NoMajority { .. }), _) if self.now.time < order.given_up => {
+                self.orders.push(order)
+            }
+            (Err(why), _) => self.decline(order.client, why),
         }
+        Ok(())
+    }
+
+    fn remove(&mut self, client: Client, node: NodeId, change: Input) -> Result<(), MachineError> {
         // The registry remembers a removed number only if it had an entry for it. So add an empty entry for a server that has not announced itself.
         let uses_registry = self.settings.member.is_some();
         if uses_registry
@@ -282,7 +316,7 @@ impl Replica {
             self.refuse(client, why);
             return Ok(());
         }
-        self.order(client, Input::Change { voters, learners })
+        self.order(client, change)
     }
 
     fn hand_over(&mut self, client: Client, to: Option<NodeId>) -> Result<(), MachineError> {
@@ -325,13 +359,17 @@ impl Replica {
             .map(|peer| peer.node)
     }
 
-    pub(crate) fn finish_admin_commands(&mut self) {
+    pub(crate) fn finish_admin_commands(&mut self) -> Result<(), MachineError> {
         for order in std::mem::take(&mut self.orders) {
-            match self.outcome(&order) {
-                Some(answer) => self.actions.answers.push((order.client, answer)),
-                None => self.orders.push(order),
+            match (self.outcome(&order), &order.goal) {
+                (Some(answer), _) => self.actions.answers.push((order.client, answer)),
+                (None, &Goal::Answered(change, round)) => {
+                    self.continue_change(order, change, round)?
+                }
+                (None, _) => self.orders.push(order),
             }
         }
+        Ok(())
     }
 
     /// Returns the answer to an operator's command, or `None` if the command is still in progress. After its deadline, the answer may be that the
@@ -339,6 +377,7 @@ impl Replica {
     fn outcome(&self, order: &Pending) -> Option<Answer> {
         let is_late = order.given_up <= self.now.time;
         match order.goal {
+            Goal::Answered(..) => None,
             Goal::Applied(id) => self
                 .applied_outcome(id)
                 .or(is_late.then_some(Answer::Unknown)),

@@ -297,7 +297,7 @@ impl Replica {
         self.retry_reads()?;
         self.run_maintenance()?;
         self.retry_announcement()?;
-        self.finish_admin_commands();
+        self.finish_admin_commands()?;
         self.continue_stopping();
         Ok(())
     }

@@ -144,6 +144,20 @@ fn membership_change_needs_a_responding_majority() {
 }
 
 #[test]
+fn majority_check_excludes_a_server_that_has_just_died() {
+    let mut cluster = founded_by(3);
+    let dead = cluster.follower();
+    cluster.cut_off.insert(dead);
+    let refused = cluster.order(Order::Remove(dead % 3 + 1));
+    let why = MembershipError::NoMajority {
+        voters: 2,
+        responding: 1,
+    };
+    assert_eq!(refused, Answer::MembershipError(why));
+    cluster.set("after");
+}
+
+#[test]
 fn server_joining_by_snapshot_receives_the_member_registry() {
     let mut cluster = founded_by(3);
     let removed = cluster.order(Order::Remove(3));
