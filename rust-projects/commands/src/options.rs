@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use wire::Reply;
 
+use crate::Context;
 use crate::command::one_line;
 use crate::error::{Outcome, SYNTAX, Stop, refuse};
 use crate::strings::integer;
@@ -68,19 +69,15 @@ impl<'a> Expiry<'a> {
         self.unit == other.unit && self.is_absolute == other.is_absolute
     }
 
-    /// Returns the expiry time in milliseconds since 1970. Refuses a number that is not positive or out of range; the error message names `command`.
-    pub(crate) fn deadline_ms(&self, now_ms: u64, command: &str) -> Outcome<u64> {
+    /// Returns the expiry time to store. Refuses a number that is not positive or out of range; the error message names `command`.
+    pub(crate) fn deadline_ms(&self, context: &Context<'_>, command: &str) -> Outcome<u64> {
         let number = integer(self.text)?;
-        let base_ms = match self.is_absolute {
-            true => 0,
-            false => i64::try_from(now_ms).unwrap_or(i64::MAX),
-        };
         let at = self
             .unit
             .in_ms(number)
-            .and_then(|ms| ms.checked_add(base_ms));
-        match at.map(u64::try_from) {
-            Some(Ok(at)) if number > 0 => Ok(at),
+            .and_then(|ms| context.expiry(ms, self.is_absolute));
+        match at {
+            Some(at) if number > 0 => Ok(at),
             _ => invalid_expire_time(command),
         }
     }
@@ -92,19 +89,34 @@ pub(crate) fn invalid_expire_time<T>(command: &str) -> Outcome<T> {
     ))))
 }
 
-/// The condition under which SET writes the value.
+/// The condition under which SET or DELEX changes a key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Condition {
+pub(crate) enum Condition<'a> {
     /// NX: write only if the key does not exist.
     Absent,
     /// XX: write only if the key exists.
     Present,
+    /// IFEQ: write only if the key has this value.
+    Equal(&'a [u8]),
+    /// IFNE: write only if the key has another value, or does not exist.
+    Different(&'a [u8]),
+}
+
+impl<'a> Condition<'a> {
+    /// Returns the condition for the option IFEQ or IFNE, ignoring case.
+    pub(crate) fn comparison(name: &[u8], value: &'a [u8]) -> Option<Self> {
+        match &upper(name)[..] {
+            b"IFEQ" => Some(Self::Equal(value)),
+            b"IFNE" => Some(Self::Different(value)),
+            _ => None,
+        }
+    }
 }
 
 /// The options of SET.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct SetOptions<'a> {
-    pub(crate) condition: Option<Condition>,
+    pub(crate) condition: Option<Condition<'a>>,
     pub(crate) returns_old: bool,
     pub(crate) keeps_expiry: bool,
     pub(crate) expiry: Option<Expiry<'a>>,
@@ -116,11 +128,15 @@ impl<'a> SetOptions<'a> {
         while let [name, rest @ ..] = args {
             args = rest;
             match &upper(name)[..] {
-                b"NX" if options.condition != Some(Condition::Present) => {
+                b"NX" if matches!(options.condition, None | Some(Condition::Absent)) => {
                     options.condition = Some(Condition::Absent);
                 }
-                b"XX" if options.condition != Some(Condition::Absent) => {
+                b"XX" if matches!(options.condition, None | Some(Condition::Present)) => {
                     options.condition = Some(Condition::Present);
+                }
+                b"IFEQ" | b"IFNE" if options.condition.is_none() && !rest.is_empty() => {
+                    options.condition = Condition::comparison(name, &rest[0]);
+                    args = &rest[1..];
                 }
                 b"GET" => options.returns_old = true,
                 b"KEEPTTL" if options.expiry.is_none() => options.keeps_expiry = true,
@@ -221,13 +237,11 @@ impl ExpireOptions {
         Ok(options)
     }
 
-    /// Returns true if the expiry `current` may be replaced by `new_ms`, which may lie before 1970. A key without an expiry counts as if it expired
+    /// Returns true if the TTL `current` may be replaced by the TTL `new`, which may be negative. A key without an expiry counts as if it expired
     /// after all other keys.
-    pub(crate) fn allow(&self, current: Option<u64>, new_ms: i64) -> bool {
-        // The type i128 holds every u64 and every i64.
-        let new = i128::from(new_ms);
-        let is_later = current.is_some_and(|current| new > i128::from(current));
-        let is_sooner = current.is_none_or(|current| new < i128::from(current));
+    pub(crate) fn allow(&self, current: Option<i64>, new: i64) -> bool {
+        let is_later = current.is_some_and(|current| new > current);
+        let is_sooner = current.is_none_or(|current| new < current);
         (!self.if_none || current.is_none())
             && (!self.if_any || current.is_some())
             && (!self.if_later || is_later)

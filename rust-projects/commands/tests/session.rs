@@ -46,7 +46,7 @@ fn handle(
         context: Context {
             reader,
             version: commands::Version::LATEST,
-            now_ms: 0,
+            now: Default::default(),
             limits: Limits::default(),
             scripts: None,
             max_reply_bytes: usize::MAX,
@@ -186,8 +186,8 @@ fn readonly_command_enables_stale_reads_for_the_session() {
             "ERR READONLY is not allowed in a transaction of a replicated store",
         ),
         (
-            "WATCH a",
-            "ERR WATCH is not supported by a replicated store",
+            "UNWATCH",
+            "ERR UNWATCH is not allowed in a transaction of a replicated store",
         ),
     ] {
         assert_eq!(admit("MULTI"), (Reply::OK, false));

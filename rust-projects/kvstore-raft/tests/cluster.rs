@@ -1,9 +1,11 @@
 //! A cluster of three nodes: every node serves every client, and no write is lost when the leader dies.
 
+#![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
+
 mod support;
 
 use support::place;
-use test_support::leader;
+use test_support::{FakeClock, Place, Process, call, connect, info_number, leader, skip};
 use wire::Reply;
 
 #[test]
@@ -24,4 +26,122 @@ fn cluster_keeps_all_writes_when_the_leader_dies() {
     // The restarted node receives the entries that it missed, and serves clients again.
     nodes[dead - 1] = Some(place.start(dead));
     assert_eq!(place.ask(dead, &["GET", "after"]), Reply::bulk("it"));
+}
+
+#[test]
+fn scripts_and_watches_outlive_the_leader() {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    let loaded = place.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);
+    let Reply::Bulk(sha) = loaded else {
+        panic!("{loaded:?}")
+    };
+    let increment = ["EVALSHA", str::from_utf8(&sha).unwrap(), "0"];
+    let dead = leader(place.port(1));
+    let alive = dead % 3 + 1;
+    let mut clients = [(); 3].map(|()| connect(place.port(alive)));
+    for client in &mut clients {
+        assert_eq!(call(client, &["SELECT", "1"]), Reply::OK);
+        assert_eq!(call(client, &["WATCH", "n"]), Reply::OK);
+    }
+    call(&mut clients[2], &["UNWATCH"]);
+    nodes.remove(dead - 1).kill();
+    // This changes another key, because it is in database 0.
+    assert_eq!(place.ask(alive, &["SET", "n", "10"]), Reply::OK);
+    let replies = clients.map(|mut client| {
+        call(&mut client, &["MULTI"]);
+        call(&mut client, &increment);
+        call(&mut client, &["EXEC"])
+    });
+    let executed = |number| Reply::Array(vec![Reply::Integer(number)]);
+    assert_eq!(replies, [executed(1), Reply::NullArray, executed(2)]);
+}
+
+#[test]
+fn node_with_a_wrong_clock_reports_it() {
+    let place = place(3, 3);
+    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    clock.set_offset(3600).unwrap();
+    let mut command = place.command(
+        3,
+        [format!("127.0.0.1:{}", place.port(3)), place.peer_addr(3)],
+    );
+    command.args([1, 2].map(|id| format!("--peer={id}={}", place.peer_addr(id))));
+    clock.attach(&mut command);
+    let _nodes = [
+        place.start(1),
+        place.start(2),
+        Process::start(command).unwrap(),
+    ];
+    place.logs(3, "the clock of this node differs");
+    assert!(info_number(place.port(3), "clock_skew_ms") > 3_000_000);
+}
+
+/// Starts a cluster, stores the key `photo`, stops node 2 and changes one byte of the value on its disk.
+fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
+    nodes[1].terminate().unwrap();
+    for file in std::fs::read_dir(place.data_dir(2).join("state")).unwrap() {
+        let path = file.unwrap().path();
+        match path.extension().and_then(|extension| extension.to_str()) {
+            Some("hint") if removes_hints => std::fs::remove_file(path).unwrap(),
+            Some("segment") => {
+                let mut content = std::fs::read(&path).unwrap();
+                if let Some(at) = content.windows(8).rposition(|bytes| bytes == b"precious") {
+                    content[at] ^= 1;
+                    std::fs::write(path, content).unwrap();
+                }
+            }
+            _ => {}
+        }
+    }
+    (place, nodes)
+}
+
+/// Starts node 2, and checks that it repairs itself and has `value`.
+fn assert_repaired(place: &Place, node: &mut Process, value: &str) {
+    node.restart().unwrap();
+    place.logs(2, "repaired the state");
+    assert_eq!(
+        place.ask(2, &["GET", "photo"]),
+        Reply::bulk(value.to_owned())
+    );
+}
+
+#[test]
+fn read_of_a_damaged_value_waits_for_the_repair() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    nodes[1].restart().unwrap();
+    let mut client = connect(place.port(2));
+    call(&mut client, &["READONLY"]);
+    assert_eq!(
+        call(&mut client, &["GET", "photo"]),
+        Reply::bulk("precious")
+    );
+    place.logs(2, "repaired the state");
+}
+
+#[test]
+fn damaged_value_is_repaired_although_no_client_reads_it() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    assert_repaired(&place, &mut nodes[1], "precious");
+}
+
+#[test]
+fn damaged_value_is_repaired_when_a_log_entry_changes_it() {
+    let (place, mut nodes) = cluster_with_damaged_value(false);
+    place.ask(1, &["SETRANGE", "photo", "8", "!"]);
+    assert_repaired(&place, &mut nodes[1], "precious!");
+}
+
+#[test]
+fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
+    let (place, mut nodes) = cluster_with_damaged_value(true);
+    place.ask(1, &["GET", "photo"]);
+    nodes[2].kill();
+    assert_repaired(&place, &mut nodes[1], "precious");
 }

@@ -10,6 +10,7 @@ use raft::{
 use wire::Reply;
 
 use crate::changes::{Changes, Lead};
+use crate::clock::ClockMessage;
 use crate::orders::{MembershipError, Order};
 use crate::record::{Request, RequestId};
 use crate::registry::{Member, Registry};
@@ -20,9 +21,9 @@ use crate::stopping::Stop;
 /// The current time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Now {
-    /// Monotonic time since a fixed origin of this server, for timeouts.
+    /// Monotonic time since a fixed origin of this server, for timeouts and TTLs.
     pub time: Time,
-    /// Wall clock in milliseconds since 1970, for the expiry of keys. It may be wrong, and may jump.
+    /// Wall clock in milliseconds since 1970. It may be wrong, and may jump.
     pub wall_ms: u64,
 }
 
@@ -45,6 +46,8 @@ pub enum Event {
     /// Changes that clients computed from the state that this leader had applied. They are applied only if the leader's term and the region's epoch
     /// have not changed. The answer is [`Answer::Done`], [`Answer::Stale`], [`Answer::Refused`] or, if leadership has ended, [`Answer::Unknown`].
     Decided(Vec<(Client, Changes)>),
+    /// The result of a job from [`crate::Replica::take_job`].
+    Executed(crate::JobResult),
     /// Asks whether this server is the leader. The answer is [`Answer::Leads`] once the server has applied everything that was committed before, or
     /// [`Answer::Refused`].
     Lead(Client),
@@ -115,6 +118,8 @@ pub enum PeerMessage {
     },
     /// The number of bytes that the sender can still accept for its disk. Only servers with little space send this message.
     Room(u64),
+    /// A message about the time. Needs cluster version 0.2.
+    Clock(ClockMessage),
     /// The sender's address and version.
     Announce(Member),
     /// The receiver was removed from the cluster.

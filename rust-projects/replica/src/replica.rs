@@ -10,12 +10,14 @@ use raft::{
 
 use crate::announce::Announcement;
 use crate::changes::Decided;
+use crate::clock::Clocks;
 use crate::event::{Actions, Answer, Event, Now, PeerMessage, Settings};
 use crate::machine::{Machine, MachineError, StateEngine};
 use crate::orders::Pending;
 use crate::reads::Reads;
 use crate::registry::Registry;
 use crate::requests::Requests;
+use crate::scripts::ScriptQueue;
 use crate::snapshot::Snapshot;
 use crate::space::Disks;
 use crate::staging::ReceivedSnapshot;
@@ -62,6 +64,7 @@ pub enum OpenError {
 pub struct Replica {
     pub(crate) settings: Settings,
     pub(crate) now: Now,
+    pub(crate) clocks: Clocks,
     pub(crate) core: Core,
     pub(crate) machine: Machine,
     /// Number of times that this server has started, including the current start.
@@ -74,6 +77,7 @@ pub struct Replica {
     pub(crate) to_apply: Vec<Entry>,
     pub(crate) requests: Requests,
     pub(crate) reads: Reads,
+    pub(crate) scripts: ScriptQueue,
     pub(crate) decided: Decided,
     pub(crate) disks: Disks,
     pub(crate) upkeep: Maintenance,
@@ -139,11 +143,13 @@ impl Replica {
             core: Core::new(settings.raft.clone(), start, now.time, seed),
             requests: Requests::default(),
             reads: Reads::new(boot),
+            scripts: ScriptQueue::default(),
             decided: Decided::default(),
             disks: Disks::default(),
             upkeep: Maintenance::new(applied.index, now.time),
             settings,
             now,
+            clocks: Clocks::default(),
             machine,
             boot,
             held: Vec::new(),
@@ -185,6 +191,7 @@ impl Replica {
             }
             Event::Read(client, request) => self.queue_read(client, request),
             Event::Decided(decided) => self.take_decided(decided)?,
+            Event::Executed(result) => self.finish_scripts(result)?,
             Event::Lead(client) => self.confirm_leadership(client),
             Event::Persisted(number) => {
                 self.drive(Input::Persisted(number))?;
@@ -209,6 +216,7 @@ impl Replica {
             Event::Removed => self.was_removed(),
         }
         self.keep_deadlines()?;
+        self.start_scripts()?;
         self.tell_registry();
         Ok(std::mem::take(&mut self.actions))
     }
@@ -242,6 +250,7 @@ impl Replica {
             PeerMessage::Room(room) => {
                 self.disks.reports.insert(from, (room, self.now.time));
             }
+            PeerMessage::Clock(message) => self.receive_clock_message(from, message),
             PeerMessage::Announce(member) => self.announced(from, member)?,
             PeerMessage::Removed => self.was_removed(),
         }
@@ -253,16 +262,18 @@ impl Replica {
     pub fn deadline(&self) -> Option<Time> {
         let applied = self.machine.applied().index;
         let can_apply = !self.to_apply.is_empty() && self.disks.apply_again.is_none();
-        if can_apply || self.reads.is_ready(applied) {
+        if can_apply || (self.reads.is_ready(applied) && self.time().is_some()) {
             return Some(self.now.time);
         }
         let orders = self.orders.iter().map(Pending::deadline).min();
         let all = [
             self.core.deadline(),
             self.disks.apply_again,
+            self.clock_deadline(),
             self.requests.deadline(),
             self.reads.deadline(),
-            self.upkeep.deadline(self.is_leader(), applied),
+            self.upkeep
+                .deadline(self.is_leader() && !self.scripts.holds_log(), applied),
             orders,
             self.announce_deadline(),
             self.stopping.as_ref().map(Stopping::deadline),
@@ -290,12 +301,13 @@ impl Replica {
             self.announcement.try_again(self.now.time);
         }
         self.raise_version()?;
+        self.keep_time()?;
         self.retry_changes();
         self.retry_requests()?;
         self.retry_reads()?;
         self.run_maintenance()?;
         self.retry_announcement()?;
-        self.finish_admin_commands();
+        self.finish_admin_commands()?;
         self.continue_stopping();
         Ok(())
     }
@@ -369,6 +381,9 @@ impl Replica {
         self.to_apply.drain(..applied);
         for (id, were_applied) in effects.decided {
             self.decided_applied(id, were_applied);
+        }
+        for (sequence, replies) in effects.executed {
+            self.answer_script(sequence, &replies);
         }
         for done in effects.requests {
             let answer = Answer::Replies(done.replies);

@@ -39,7 +39,8 @@ pub trait Staging: Send {
 pub struct SnapshotReceiver {
     staging: Box<dyn Staging>,
     filling: SnapshotWriter,
-    last: LogId,
+    /// The entry with which the snapshot must end; `None` if any entry is accepted.
+    last: Option<LogId>,
 }
 
 impl fmt::Debug for SnapshotReceiver {
@@ -57,7 +58,17 @@ impl SnapshotReceiver {
         Self {
             staging,
             filling: SnapshotWriter::default(),
-            last: snapshot.last,
+            last: Some(snapshot.last),
+        }
+    }
+
+    /// Creates a receiver that writes a snapshot with any last entry to `staging`.
+    #[must_use]
+    pub fn unannounced(staging: Box<dyn Staging>) -> Self {
+        Self {
+            staging,
+            filling: SnapshotWriter::default(),
+            last: None,
         }
     }
 
@@ -81,7 +92,7 @@ impl SnapshotReceiver {
             last,
         } = self;
         let own = filling.finish(&**staging.engine(), |_| {})?;
-        if own.applied != last {
+        if last.is_some_and(|last| last != own.applied) {
             return Err(StreamError::Other.into());
         }
         Ok(ReceivedSnapshot { staging, own })
@@ -108,6 +119,14 @@ impl ReceivedSnapshot {
     pub fn last(&self) -> LogId {
         self.own.applied
     }
+
+    /// Replaces the state of a replica that is not running. The snapshot must include all entries that were deleted from the replica's log.
+    ///
+    /// # Errors
+    /// As [`Staging::switch`].
+    pub fn replace_state(self) -> storage::Result<()> {
+        self.staging.switch().map(drop)
+    }
 }
 
 impl Machine {
@@ -119,7 +138,9 @@ impl Machine {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;
         let region = Region::load(staging.engine().latest())?;
-        self.local = commands::LocalState::load(staging.engine().latest())?;
+        self.local = Arc::new(commands::LocalState::load(staging.engine().latest())?);
+        // The snapshot does not say which keys have changed.
+        self.watches = crate::watches::KnownWatches::default();
         self.engine = staging.switch()?;
         self.own = own;
         self.registry = Arc::new(registry);

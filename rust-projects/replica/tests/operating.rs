@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 
+mod clocks;
 mod support;
 
 use std::collections::BTreeSet;
@@ -140,6 +141,20 @@ fn membership_change_needs_a_responding_majority() {
     assert_eq!(cluster.order(Order::Remove(leader)), no_majority);
     let removed = cluster.order(Order::Remove(dead));
     assert!(matches!(removed, Answer::Done(_)), "{removed:?}");
+}
+
+#[test]
+fn majority_check_excludes_a_server_that_has_just_died() {
+    let mut cluster = founded_by(3);
+    let dead = cluster.follower();
+    cluster.cut_off.insert(dead);
+    let refused = cluster.order(Order::Remove(dead % 3 + 1));
+    let why = MembershipError::NoMajority {
+        voters: 2,
+        responding: 1,
+    };
+    assert_eq!(refused, Answer::MembershipError(why));
+    cluster.set("after");
 }
 
 #[test]

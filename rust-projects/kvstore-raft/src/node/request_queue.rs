@@ -25,7 +25,9 @@ use resp_server::{Client, Memory};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::Reply;
 
+use super::keep_alive::Arrivals;
 use crate::base::metrics::{Consistency, Metrics};
+use crate::data_dir::engines::StateDirs;
 
 /// Limits on client requests that are not answered yet.
 const CLIENTS: Limit = Limit {
@@ -128,8 +130,14 @@ pub(crate) enum NodeRequest {
     Lead(ResponseSender),
     /// Changes that were computed from the applied state of this node.
     Decided(Changes, ResponseSender),
+    /// The results of the thread that executes scripts.
+    Executed(replica::JobResult),
     /// A peer's message.
     Peer(NodeId, PeerMessage),
+    /// The end of a peer's stream of messages.
+    Disconnected(NodeId),
+    /// Asks the node to stop for a repair if the engine in use has found damage.
+    CheckDamage(StateDirs),
     /// A snapshot that a peer has sent completely.
     Snapshot(Envelope, ReceivedSnapshot),
     /// The end of a snapshot transfer to a peer; true if the snapshot was delivered.
@@ -187,6 +195,8 @@ pub struct Status {
     pub applied: Index,
     /// Hash of all applied changes. Nodes with the same `applied` have the same hash.
     pub hash: u64,
+    /// Milliseconds by which the node's wall clock is ahead of the cluster's time; `None` if the node does not know this time.
+    pub clock_skew_ms: Option<i64>,
 }
 
 /// Sends the response to a request, and holds the request's quota until then.
@@ -241,6 +251,7 @@ impl Queues {
 struct Waiting {
     queues: Mutex<Queues>,
     arrived: Condvar,
+    keep_alives: Arrivals,
 }
 
 impl Waiting {
@@ -312,6 +323,11 @@ impl NodeHandle {
             metrics: Arc::default(),
         };
         (inbox, RequestReceiver(waiting))
+    }
+
+    /// Returns the keep-alives of peers. They do not wait in a queue.
+    pub(super) fn keep_alives(&self) -> &Arrivals {
+        &self.waiting.keep_alives
     }
 
     /// Returns the node's metrics.

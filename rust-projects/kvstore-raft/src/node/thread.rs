@@ -10,17 +10,17 @@
 //! module never reads Raft's state to make a decision.
 
 use std::collections::HashMap;
-use std::sync::Arc;
-use std::thread::JoinHandle;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use raft::{Index, Message, NodeId};
+use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
-    Actions, Answer, Client, Event, MachineError, Now, PeerMessage, Replica, StateEngine, Stop,
+    Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
+    StateEngine, Stop,
 };
 
-use super::cluster_state::{Leadership, Shared};
+use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
 use super::peers::Peers;
 use super::request_queue::{
@@ -28,6 +28,8 @@ use super::request_queue::{
 };
 use crate::base::metrics::Consistency;
 use crate::base::now_ms;
+use crate::base::tls::AddressError;
+use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::GROUP;
 use crate::data_dir::safe_points;
@@ -53,6 +55,33 @@ pub enum NodeError {
     /// The engine cannot be synced.
     #[error("the state machine's engine failed: {0}")]
     Engine(#[from] storage::Error),
+    /// Scrubbing or compaction has found a damaged file of the state machine.
+    #[error(transparent)]
+    FoundDamage(storage::Error),
+    /// The log or the state machine cannot be opened.
+    #[error(transparent)]
+    DataDir(#[from] DataDirError),
+    /// The address of a peer cannot be used.
+    #[error("the address of a peer cannot be used: {0}")]
+    PeerAddress(#[from] AddressError),
+}
+
+impl NodeError {
+    /// Returns whether a file of the state machine is damaged. A copy from another node repairs this.
+    pub(super) fn is_damaged_state(&self) -> bool {
+        let error = match self {
+            Self::Engine(error) | Self::FoundDamage(error) => error,
+            Self::Machine(error) | Self::DataDir(DataDirError::Open(OpenError::Machine(error))) => {
+                match error {
+                    MachineError::Engine(error)
+                    | MachineError::Command(commands::Error::Storage(error)) => error,
+                    _ => return false,
+                }
+            }
+            _ => return false,
+        };
+        matches!(error, storage::Error::Corrupt { .. })
+    }
 }
 
 /// A client that waits for a response.
@@ -76,9 +105,11 @@ pub(crate) struct Node {
     peers: Peers,
     shared: Shared,
     inbox: NodeHandle,
-    incoming: RequestReceiver,
+    incoming: Arc<RequestReceiver>,
     clients: HashMap<Client, Waiting>,
     last_client: Client,
+    /// The queue of the thread that executes scripts.
+    jobs: mpsc::Sender<Job>,
     started: Instant,
     observer: Observer,
     /// The term, the leader and the region that this thread has last published to the services.
@@ -89,6 +120,21 @@ pub(crate) struct Node {
     stop: Option<Stop>,
 }
 
+/// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
+fn spawn_script_thread(inbox: NodeHandle) -> mpsc::Sender<Job> {
+    let (sender, jobs) = mpsc::channel::<Job>();
+    std::thread::Builder::new()
+        .name("scripts".into())
+        .spawn(move || {
+            let interpreter = scripting::Interpreter::new(scripting::system_clock);
+            for job in jobs {
+                inbox.send(NodeRequest::Executed(job.run(&interpreter)));
+            }
+        })
+        .expect("the operating system can start a thread");
+    sender
+}
+
 impl Node {
     /// Creates a node that is not running yet. `started` is the start of the replica's clock.
     pub(crate) fn new(
@@ -97,11 +143,12 @@ impl Node {
         peers: Peers,
         shared: Shared,
         inbox: NodeHandle,
-        incoming: RequestReceiver,
+        incoming: Arc<RequestReceiver>,
         started: Instant,
     ) -> Self {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
+            jobs: spawn_script_thread(inbox.clone()),
             observer: Observer::new(replica.core(), metrics),
             replica,
             log,
@@ -128,14 +175,8 @@ impl Node {
         node
     }
 
-    /// Runs the node on a thread of its own until it is stopped or fails.
-    pub(crate) fn spawn(self) -> std::io::Result<JoinHandle<Result<Stop, NodeError>>> {
-        std::thread::Builder::new()
-            .name("node".into())
-            .spawn(|| self.run())
-    }
-
-    fn run(mut self) -> Result<Stop, NodeError> {
+    /// Runs the node on the current thread until it is stopped or fails.
+    pub(super) fn run(mut self) -> Result<Stop, NodeError> {
         loop {
             if let Some(why) = self.stop {
                 self.close()?;
@@ -223,6 +264,8 @@ impl Node {
                     answer.tell(Answer::Replies(replies));
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
+                NodeRequest::Disconnected(peer) => self.disconnected(peer)?,
+                NodeRequest::CheckDamage(states) => check_damage(&states)?,
                 NodeRequest::Snapshot(envelope, staged) => {
                     self.step(Event::Snapshot(envelope, staged))?;
                 }
@@ -237,6 +280,7 @@ impl Node {
                 NodeRequest::Status(answer) => drop(answer.send(self.status())),
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
+                NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
             }
@@ -251,6 +295,12 @@ impl Node {
             self.step(Event::Decided(decided))?;
         }
         Ok(())
+    }
+
+    fn disconnected(&mut self, peer: NodeId) -> Result<(), NodeError> {
+        let now = self.started.elapsed();
+        self.replica.observe(peer, now, Liveness::Disconnected);
+        self.step(Event::Tick)
     }
 
     fn client(&mut self, asker: ResponseSender, proposed: Option<Instant>) -> Client {
@@ -270,7 +320,15 @@ impl Node {
     /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps the writes for [`Node::carry_out`].
     fn step(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
+        for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
+            self.replica.observe(peer, arrived - self.started, hint);
+        }
         let mut actions = self.replica.step(now, event)?;
+        if let Some(job) = self.replica.take_job() {
+            self.jobs
+                .send(job)
+                .expect("the script thread runs as long as the node");
+        }
         let mut turned_away = Vec::new();
         for (to, message) in actions.messages.drain(..) {
             turned_away.extend(self.send(to, message).map(|why| (to, why)));
@@ -292,6 +350,7 @@ impl Node {
             self.shared.learn(&registry);
         }
         self.observer.look(self.replica.core());
+        self.observer.check_clock(self.replica.clock_skew_ms());
         if let Some(snapshot) = actions
             .write
             .as_ref()
@@ -314,6 +373,11 @@ impl Node {
             term: core.hard_state().term,
             leader: core.leader(),
             region: Arc::clone(self.replica.machine().region()),
+            clock: self.replica.steady_clock().map(|steady| TikvClock {
+                steady,
+                started: self.started,
+                ahead_at_upgrade_ms: self.replica.machine().ahead_at_upgrade_ms(),
+            }),
         };
         if self.standing != standing {
             self.shared.stand(standing.clone());
@@ -392,10 +456,11 @@ impl Node {
         index: Index,
         synced: Result<(), storage::Error>,
     ) -> Result<(), NodeError> {
-        // Ignore errors of an engine that a snapshot has replaced: the snapshot is durable and contains its data.
-        if Arc::ptr_eq(engine, self.replica.machine().engine()) {
-            synced?;
+        // The sync of an engine that a snapshot has replaced says nothing about the current engine.
+        if !Arc::ptr_eq(engine, self.replica.machine().engine()) {
+            return self.step(Event::Flushed(0));
         }
+        synced?;
         self.step(Event::Flushed(index))
     }
 
@@ -410,6 +475,7 @@ impl Node {
             committed: core.committed(),
             applied: self.replica.machine().applied().index,
             hash: self.replica.machine().hash(),
+            clock_skew_ms: self.replica.clock_skew_ms(),
         }
     }
 
@@ -445,4 +511,10 @@ impl Node {
         self.log.close()?;
         Ok(())
     }
+}
+
+fn check_damage(states: &StateDirs) -> Result<(), NodeError> {
+    states
+        .damage()
+        .map_or(Ok(()), |damage| Err(NodeError::FoundDamage(damage)))
 }

@@ -184,7 +184,9 @@ impl EngineInner {
     /// If disk space is scarce, returns the share of garbage in percent from which compacting a segment frees space.
     fn least_garbage_if_scarce(&self) -> Option<u64> {
         let available = self.options.files.space(&self.dir).available;
-        let is_scarce = !self.reserve.is_held() || self.segments.sum(Segment::garbage) > available;
+        let garbage = self.segments.sum(Segment::garbage);
+        let is_scarce =
+            !self.reserve.is_held() || available < garbage.max(4 * self.options.segment_bytes);
         // Compaction adds a batch number of about four bytes to each record.
         let added = 4 * self.counters.keys.load(Ordering::Relaxed);
         is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
