@@ -292,8 +292,7 @@ impl Machine {
 
     /// Returns to the state that the engine contains, after the engine has refused a batch.
     pub(crate) fn reload(&mut self) -> Result<(), MachineError> {
-        let stored = Self::open(Arc::clone(&self.engine), &self.own.configuration)?;
-        (self.own, self.registry, self.region) = (stored.own, stored.registry, stored.region);
+        *self = Self::open(Arc::clone(&self.engine), &self.own.configuration)?;
         Ok(())
     }
 
