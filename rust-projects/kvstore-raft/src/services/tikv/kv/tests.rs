@@ -13,6 +13,7 @@ use replica::{Epoch, Region};
 use super::*;
 use crate::node::cluster_state::TikvClock;
 use crate::services::tikv::fake::World;
+use crate::services::tikv::raw;
 
 /// The first key of the region, a key inside, the end of the region, and a key above the end.
 const KEYS: [&str; 4] = ["c", "d", "e", "f"];
