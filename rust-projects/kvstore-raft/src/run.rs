@@ -222,7 +222,7 @@ async fn require_proofs_after_upgrade(shared: Shared, dir: std::path::PathBuf) {
             tracing::warn!(%error, "cannot record the upgrade in the data directory; the node tries again at its next start");
         }
     }
-    std::future::pending().await
+    std::future::pending::<()>().await;
 }
 
 fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> Shared {

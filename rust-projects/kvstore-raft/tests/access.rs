@@ -162,7 +162,7 @@ fn public_address_without_password_or_tls_is_refused() {
 /// Returns a connection to the peer port of node 1 that has no proof of the token.
 fn stranger(place: &Place) -> Channel {
     until("the node belongs to a cluster", || {
-        http_get(&place.peer_addr(1), "/healthz")
+        http_get(place.peer_addr(1), "/healthz")
             .ok()
             .filter(|(status, _)| *status == 200)
     });
@@ -190,7 +190,7 @@ async fn peer_messages_need_a_proof_of_the_token() {
     let place = place(1, 1);
     let _node = place.start(1);
     assert_proof_is_required(&place).await;
-    let (_, page) = http_get(&place.peer_addr(1), "/metrics").unwrap();
+    let (_, page) = http_get(place.peer_addr(1), "/metrics").unwrap();
     assert!(page.contains("\nkvs_token_failures_total 3\n"), "{page}");
 }
 

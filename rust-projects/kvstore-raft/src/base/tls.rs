@@ -166,7 +166,7 @@ impl Credentials {
         format!("{scheme}://{address}")
     }
 
-    /// Returns the endpoint for a node's address, `host:port`.
+    /// Returns the endpoint for a node's address, `host:port`. Its connections carry no proof of the token.
     ///
     /// # Errors
     /// [`AddressError`].
