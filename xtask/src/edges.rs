@@ -45,7 +45,10 @@ const TABLE: &[(&str, &str)] = &[
         "storage wire commands scripting raft raft-log replica history",
     ),
     ("raft-model", "raft"),
-    ("kvs-admin", "storage command-line commands kvstore-raft"),
+    (
+        "kvs-admin",
+        "storage wire secrets command-line commands kvstore-raft",
+    ),
     ("gadgets", ""),
     ("bn254", ""),
     ("ptau", "bn254"),

@@ -92,6 +92,7 @@ const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
 pub(crate) static COMMANDS: &[Spec] = &[
     write("APPEND", 3, ONE_KEY, strings::append),
     connection("AUTH", -2, NO_KEYS),
+    connection("BGSAVE", -1, NO_KEYS),
     connection("CLIENT", -2, NO_KEYS),
     connection("COMMAND", -1, NO_KEYS),
     connection("CONFIG", -2, NO_KEYS),
@@ -127,6 +128,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
     connection("INFO", -1, NO_KEYS),
     read("KEYS", 2, NO_KEYS, scan::keys),
+    connection("LASTSAVE", 1, NO_KEYS),
     read("MEMORY", -2, NO_KEYS, inspect::memory).since(Version::V0_2),
     read("MGET", -2, ALL_KEYS, strings::mget),
     connection("MONITOR", 1, NO_KEYS),

@@ -16,7 +16,7 @@ Examples:
   kvs-admin cluster status --addr 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
 
 Exit codes: 0 done, 1 failed or damage found, 2 wrong command line.
-A directory that a server has open is refused: stop the server first.";
+Only `backup --addr` works on a directory that a server has open.";
 
 /// Maintains the data directory of a stopped server (engine `kvs`), or administers a replicated store.
 #[derive(Debug, Parser)]
@@ -69,6 +69,12 @@ pub(crate) enum Action {
         dir: PathBuf,
         /// Target directory; must be empty or not exist
         to: PathBuf,
+        /// Address of the kvs-server that is running with this data directory
+        #[arg(long, value_name = "HOST:PORT")]
+        addr: Option<String>,
+        /// File with the password of that server
+        #[arg(long, value_name = "FILE")]
+        password_file: Option<PathBuf>,
     },
     /// Copy a backup to a new data directory and verify the copy
     Restore {
@@ -94,7 +100,8 @@ impl Arguments {
                 from.display()
             ));
         }
-        if let Action::Backup { dir: from, to } | Action::Restore { from, dir: to } = &self.action
+        if let Action::Backup { dir: from, to, .. } | Action::Restore { from, dir: to } =
+            &self.action
             && (inside(to, from) || inside(from, to))
         {
             misuse(format!(

@@ -21,6 +21,12 @@ pub(crate) enum Failure {
         .0.display()
     )]
     NodeState(PathBuf),
+    #[error("cannot get a backup from the server at {addr}: {why}")]
+    Server { addr: String, why: String },
+    #[error("{} is in use by a server: pass the server's address with --addr, or stop it", .0.display())]
+    NeedsAddr(PathBuf),
+    #[error("{0}")]
+    Password(#[from] secrets::SecretError),
     #[error(
         "{} is left from an interrupted copy, or belongs to a copy in progress: delete it if no other kvs-admin is running",
         .0.display()
@@ -80,9 +86,9 @@ impl Failure {
         matches!(self, Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
-    /// Returns true if the token file or the TLS files cannot be used, so that the command did nothing.
+    /// Returns true if the password file, the token file or the TLS files cannot be used, so that the command did nothing.
     pub(crate) fn is_misuse(&self) -> bool {
-        matches!(self, Self::Token(_) | Self::Tls(_))
+        matches!(self, Self::Password(_) | Self::Token(_) | Self::Tls(_))
     }
 
     /// Returns a function that converts a storage error to a [`Failure`]. If data in `dir` is corrupt, the failure recommends the command

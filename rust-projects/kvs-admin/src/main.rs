@@ -22,6 +22,7 @@ mod cluster;
 mod copy;
 mod dump;
 mod failure;
+mod online;
 mod progress;
 mod report;
 mod run;

@@ -11,7 +11,7 @@ use crate::args::{Action, Arguments};
 use crate::failure::Failure;
 use crate::progress::Line;
 use crate::report::{self, Figures, Repaired, Verified};
-use crate::{cluster, copy, dump};
+use crate::{cluster, copy, dump, online};
 
 /// Executes a command. Returns failure if the directory is damaged and was not repaired.
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
@@ -24,12 +24,39 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
         Action::Repair { dir, dry_run } => return repair(dir, *dry_run, json),
         Action::Stats { dir } => stats(dir, json)?,
         Action::Dump { dir, raw } => dump::dump(dir, *raw)?,
-        Action::Backup { dir: from, to } | Action::Restore { from, dir: to } => {
+        Action::Backup {
+            dir,
+            to,
+            addr,
+            password_file,
+        } => {
+            report::print(
+                &backup(dir, to, addr.as_deref(), password_file.as_deref())?,
+                json,
+            )?;
+        }
+        Action::Restore { from, dir: to } => {
             report::print(&copy::copy(from, to)?, json)?;
         }
         Action::Cluster(verb) => cluster::run(verb, json)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Copies `dir`. If a server uses the directory, asks the server at `addr` for a backup, and copies that.
+fn backup(
+    dir: &Path,
+    to: &Path,
+    addr: Option<&str>,
+    password_file: Option<&Path>,
+) -> Result<report::Copied, Failure> {
+    match copy::copy(dir, to) {
+        Err(Failure::Storage(storage::Error::Locked { .. })) => {
+            let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
+            copy::copy(&online::save(dir, addr, password_file)?, to)
+        }
+        copied => copied,
+    }
 }
 
 fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {

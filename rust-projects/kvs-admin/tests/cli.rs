@@ -5,13 +5,15 @@
 mod support;
 
 use std::fs;
+use std::io::{BufRead, BufReader, Write};
+use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
 use commands::keyspace;
 use serde_json::Value;
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, Reader};
+use storage::{Batch, Checkpoint, Engine, Reader};
 use tempfile::TempDir;
 use test_support::{stderr, stdout};
 
@@ -365,4 +367,40 @@ fn state_of_a_node_is_neither_repaired_nor_restored() {
         assert_code(&output, 1);
         assert!(stderr(&output).contains("cluster remove"), "{output:?}");
     }
+}
+
+/// Answers one client like a server that calls `save` for BGSAVE.
+fn serve_bgsave(listener: &TcpListener, save: impl Fn()) {
+    let (socket, _) = listener.accept().unwrap();
+    for line in BufReader::new(&socket).lines() {
+        let reply = match line.unwrap().as_str() {
+            "BGSAVE" => {
+                save();
+                "+Background saving started\r\n"
+            }
+            "INFO" => "$25\r\nrdb_last_bgsave_status:ok\r\n",
+            _ => continue,
+        };
+        (&socket).write_all(reply.as_bytes()).unwrap();
+    }
+}
+
+#[test]
+fn backup_of_a_running_server_copies_only_a_new_bgsave() {
+    let data = data();
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    engine.put(b"latest", b"value").unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let saved = Path::new(&data.dir).join("bgsave");
+    std::thread::spawn(move || {
+        serve_bgsave(&listener, || engine.checkpoint(&saved).unwrap());
+        // A server with another data directory does not change this backup.
+        serve_bgsave(&listener, || {});
+    });
+    let backup = |to| run(&["backup", &data.dir, &data.path(to), "--addr", &addr]);
+    assert_code(&backup("monday"), 0);
+    let copy = LogEngine::open(&data.root.join("monday"), options()).unwrap();
+    assert!(copy.contains(b"latest").unwrap());
+    assert!(stderr(&backup("tuesday")).contains("not its data directory"));
 }

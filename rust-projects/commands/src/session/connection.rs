@@ -37,11 +37,17 @@ impl Session {
         let args = command.args;
         match command.name() {
             "AUTH" => self.auth(args, host),
+            "BGSAVE" => match &args[1..] {
+                [] => host.start_backup(),
+                [option] if option.eq_ignore_ascii_case(b"SCHEDULE") => host.start_backup(),
+                _ => Reply::error(crate::error::SYNTAX),
+            },
             "CLIENT" => self.client(args, host),
             "COMMAND" => command_table(args),
             "CONFIG" => config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
+            "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
             "MONITOR" => {
                 self.is_monitoring = true;
                 Reply::OK

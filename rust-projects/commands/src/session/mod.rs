@@ -100,6 +100,16 @@ pub trait ServerInfo {
     /// Returns the server's version, which HELLO reports.
     fn version(&self) -> &'static str;
 
+    /// Starts a backup in the background, and returns the reply to BGSAVE.
+    fn start_backup(&self) -> Reply {
+        Reply::error("ERR this server does not support BGSAVE: use `kvs-admin cluster backup`")
+    }
+
+    /// Returns the time at which the last successful BGSAVE ended, in seconds since 1970; 0 if there was none.
+    fn last_backup_s(&self) -> u64 {
+        0
+    }
+
     /// Returns true if commands are executed through a replicated log. Such a server has READONLY, and its transactions contain only commands
     /// over the data.
     fn is_replicated(&self) -> bool {

@@ -7,11 +7,13 @@ use resp_server::prometheus::Counter;
 use resp_server::{Clients, Info, REDIS_VERSION};
 use storage::Durability;
 
+use super::backup::Backups;
 use super::clock::Clock;
 use super::committer::Committer;
 use super::config::{Config, sync_name};
 
 pub(crate) struct ServerHost {
+    pub(crate) backups: Backups,
     pub(crate) clock: Arc<Clock>,
     pub(crate) config: Config,
     pub(crate) clients: Arc<Clients>,
@@ -26,6 +28,14 @@ impl ServerHost {
     fn persistence(&self, info: &mut Info<'_>) {
         let mut set = |name, value: String| info.set("Persistence", name, value);
         set("sync", sync_name(self.config.sync).to_owned());
+        let backup = self.backups.status();
+        let outcome = if backup.has_failed { "err" } else { "ok" };
+        set(
+            "rdb_bgsave_in_progress",
+            u8::from(backup.is_running).to_string(),
+        );
+        set("rdb_last_bgsave_status", outcome.to_owned());
+        set("rdb_last_save_time", backup.saved_at_s.to_string());
         set("applied_seq", self.engine.applied().to_string());
         set("acknowledged_seq", self.engine.acknowledged().to_string());
         set(
@@ -56,6 +66,14 @@ impl ServerHost {
 impl ServerInfo for ServerHost {
     fn connections(&self) -> &dyn Connections {
         &*self.clients
+    }
+
+    fn start_backup(&self) -> wire::Reply {
+        self.backups.start()
+    }
+
+    fn last_backup_s(&self) -> u64 {
+        self.backups.status().saved_at_s
     }
 
     fn info(&self, sections: &[String]) -> String {

@@ -3,6 +3,7 @@
 //! [`resp_server`] serves the connections, `decider` executes the requests one after another, and `committer` makes them durable in groups. After
 //! SIGTERM or Ctrl-C, each connection finishes its current requests. Then the engine commits, syncs and closes.
 
+mod backup;
 mod clock;
 mod committer;
 mod config;
@@ -199,6 +200,7 @@ fn share(
         decider,
         committer: Arc::clone(committer),
         host: ServerHost {
+            backups: backup::Backups::new(opened.checkpoint, &config.data_dir),
             clock,
             config,
             clients: Arc::new(clients),

@@ -6,13 +6,15 @@ use std::sync::Arc;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::{
-    Durability, EngineKind, Error, FjallEngine, Identity, MemoryEngine, Result, SledEngine,
-    SyncPolicy,
+    Checkpoint, Durability, EngineKind, Error, FjallEngine, Identity, MemoryEngine, Result,
+    SledEngine, SyncPolicy,
 };
 
 /// An open engine, and the function that returns its statistics for INFO.
 pub(crate) struct OpenEngine {
     pub(crate) engine: Arc<dyn Durability>,
+    /// The same engine, if it can be copied while it runs.
+    pub(crate) checkpoint: Option<Arc<dyn Checkpoint>>,
     pub(crate) stats: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
 }
 
@@ -40,12 +42,20 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
             report(engine.recovery());
             let stats = engine.clone();
             Ok(OpenEngine {
+                checkpoint: Some(Arc::new(engine.clone())),
                 engine: Arc::new(engine),
                 stats: Box::new(move || figures(&stats.stats())),
             })
         }
         EngineKind::Sled => without_stats(SledEngine::open(dir, policy)?),
-        EngineKind::Fjall => without_stats(FjallEngine::open(dir, policy)?),
+        EngineKind::Fjall => {
+            let engine = Arc::new(FjallEngine::open(dir, policy)?);
+            Ok(OpenEngine {
+                checkpoint: Some(engine.clone()),
+                engine,
+                stats: Box::new(Vec::new),
+            })
+        }
         EngineKind::Memory => without_stats(MemoryEngine::new()),
         engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }),
     }
@@ -55,6 +65,7 @@ fn without_stats(engine: impl Durability) -> Result<OpenEngine> {
     Ok(OpenEngine {
         engine: Arc::new(engine),
         stats: Box::new(Vec::new),
+        checkpoint: None,
     })
 }
 

@@ -52,6 +52,7 @@ impl TestServer {
         let opened = open::OpenEngine {
             engine: Arc::new(engine.clone()),
             stats: Box::new(Vec::new),
+            checkpoint: None,
         };
         let (stop, stopped) = oneshot::channel::<()>();
         let (blocking, mut blocks) = mpsc::unbounded_channel::<Box<dyn FnOnce() + Send>>();

@@ -195,3 +195,30 @@ fn only_the_owner_can_read_an_export() {
     );
     assert_eq!(file.metadata().unwrap().mode() & 0o077, 0);
 }
+
+#[test]
+fn bgsave_replaces_the_backup_with_the_current_data() {
+    for engine in ["--engine=kvs", "--engine=fjall"] {
+        let dir = tempfile::tempdir().unwrap();
+        let server = Server::start(dir.path(), &[engine]);
+        let mut db = server.connect();
+        server.raw().ask(b"LASTSAVE\r\n", b":0\r\n");
+        for key in ["first", "second"] {
+            let () = db.set(key, 1).unwrap();
+            server
+                .raw()
+                .ask(b"BGSAVE\r\n", b"+Background saving started\r\n");
+            until("the end of the backup", || {
+                (server.info("rdb_bgsave_in_progress") == 0).then_some(())
+            });
+        }
+        assert!(redis::cmd("LASTSAVE").query::<u64>(&mut db).unwrap() > 0);
+        server.raw().ask(b"FLUSHALL\r\n", b"+OK\r\n");
+        let (_, data_dir): (String, String) = redis::cmd("CONFIG")
+            .arg(&["GET", "dir"])
+            .query(&mut db)
+            .unwrap();
+        let backup = std::path::Path::new(&data_dir).join("bgsave");
+        assert_eq!(Server::start(&backup, &[]).keys(), 2);
+    }
+}

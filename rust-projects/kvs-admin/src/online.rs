@@ -1,0 +1,67 @@
+//! Backup of a running `kvs-server`: the server saves its data with BGSAVE, and `kvs-admin` copies the result.
+
+use std::net::TcpStream;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use secrets::Secret;
+use wire::{Client, Reply};
+
+use crate::failure::Failure;
+
+const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of the backup.
+pub(crate) fn save(
+    dir: &Path,
+    addr: &str,
+    password_file: Option<&Path>,
+) -> Result<PathBuf, Failure> {
+    let failure = |why| Failure::Server {
+        addr: addr.to_owned(),
+        why,
+    };
+    let password = password_file.map(Secret::read).transpose()?;
+    let backup = dir.join("bgsave");
+    let inode = || backup.metadata().ok().map(|found| found.ino());
+    let before = inode();
+    bgsave(addr, password.as_ref()).map_err(failure)?;
+    if inode() == before {
+        let why = format!("{} is not its data directory; check --addr", dir.display());
+        return Err(failure(why));
+    }
+    Ok(backup)
+}
+
+/// Sends BGSAVE, and waits until the server has finished.
+fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
+    let mut client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;
+    if let Some(password) = password {
+        call(&mut client, &[b"AUTH", password.as_bytes()])?;
+    }
+    call(&mut client, &[b"BGSAVE"])?;
+    loop {
+        let info = call(&mut client, &[b"INFO", b"persistence"])?;
+        if info.contains("rdb_bgsave_in_progress:1") {
+            std::thread::sleep(POLL_INTERVAL);
+        } else if info.contains("rdb_last_bgsave_status:ok") {
+            return Ok(());
+        } else {
+            return Err("BGSAVE failed; see the log of the server".to_owned());
+        }
+    }
+}
+
+/// Sends a command. Returns the text of a bulk reply, and an empty text for other replies.
+fn call(client: &mut Client<TcpStream>, command: &[&[u8]]) -> Result<String, String> {
+    match client.call(command).map_err(|error| error.to_string())? {
+        Reply::Error(text) if text.starts_with("NOAUTH") => {
+            Err("it needs a password; pass --password-file".to_owned())
+        }
+        Reply::Error(text) => Err(text.into_owned()),
+        Reply::Bulk(text) => Ok(String::from_utf8_lossy(&text).into_owned()),
+        _ => Ok(String::new()),
+    }
+}

@@ -1,0 +1,125 @@
+//! BGSAVE: copies the data of the running server to the directory `bgsave` in the data directory.
+
+use std::fs;
+use std::path::Path;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::UNIX_EPOCH;
+
+use storage::file::{FileSystem, RealFs};
+use storage::{Checkpoint, Error, Identity, Result};
+use wire::Reply;
+
+const DIR_NAME: &str = "bgsave";
+
+/// The state of the last BGSAVE.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Status {
+    pub(crate) is_running: bool,
+    pub(crate) has_failed: bool,
+    /// Time at which the last successful backup ended, in seconds since 1970; 0 if there was none.
+    pub(crate) saved_at_s: u64,
+}
+
+/// The backups of one data directory.
+pub(crate) struct Backups {
+    /// `None` if the engine cannot be copied while it runs.
+    engine: Option<Arc<dyn Checkpoint>>,
+    data_dir: Arc<Path>,
+    status: Arc<Mutex<Status>>,
+}
+
+impl Backups {
+    pub(crate) fn new(engine: Option<Arc<dyn Checkpoint>>, data_dir: &Path) -> Self {
+        let status = Status {
+            saved_at_s: saved_at_s(data_dir).unwrap_or(0),
+            ..Status::default()
+        };
+        Self {
+            engine,
+            data_dir: data_dir.into(),
+            status: Arc::new(Mutex::new(status)),
+        }
+    }
+
+    pub(crate) fn status(&self) -> Status {
+        *lock(&self.status)
+    }
+
+    /// Starts a backup on another thread, and returns the reply to BGSAVE.
+    pub(crate) fn start(&self) -> Reply {
+        let Some(engine) = self.engine.clone() else {
+            return Reply::error(
+                "ERR BGSAVE needs the engine kvs or fjall: use `kvs-client export`",
+            );
+        };
+        if std::mem::replace(&mut lock(&self.status).is_running, true) {
+            return Reply::error("ERR Background save already in progress");
+        }
+        let (data_dir, status) = (Arc::clone(&self.data_dir), Arc::clone(&self.status));
+        tokio::task::spawn_blocking(move || {
+            let saved = save(&*engine, &data_dir);
+            match &saved {
+                Ok(()) => {
+                    tracing::info!(dir = %data_dir.join(DIR_NAME).display(), "saved a backup")
+                }
+                Err(error) => tracing::error!(%error, "cannot save a backup"),
+            }
+            let saved_at_s = saved_at_s(&data_dir);
+            let mut status = lock(&status);
+            *status = Status {
+                is_running: false,
+                has_failed: saved.is_err(),
+                saved_at_s: saved_at_s.unwrap_or(status.saved_at_s),
+            };
+        });
+        Reply::Simple("Background saving started".into())
+    }
+}
+
+fn lock(status: &Mutex<Status>) -> MutexGuard<'_, Status> {
+    status.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Returns the time at which the last file of the existing backup was written, in seconds since 1970.
+fn saved_at_s(data_dir: &Path) -> Option<u64> {
+    let file = data_dir.join(DIR_NAME).join("KEYPROOF").metadata().ok()?;
+    Some(
+        file.modified()
+            .ok()?
+            .duration_since(UNIX_EPOCH)
+            .ok()?
+            .as_secs(),
+    )
+}
+
+/// Replaces the backup. The old backup stays until the new one is complete and durable.
+fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
+    let target = data_dir.join(DIR_NAME);
+    let (new, old) = (
+        target.with_extension("partial"),
+        target.with_extension("old"),
+    );
+    // The lock fails while `kvs-admin` copies the old backup.
+    let old_lock = Identity::read(&RealFs, &target)?
+        .map(|_| RealFs.lock_dir(&target))
+        .transpose()?;
+    remove(&new)?;
+    let saved = engine.checkpoint(&new).and_then(|()| {
+        Identity::upgrade(&RealFs, &new)?;
+        if old_lock.is_some() {
+            remove(&old)?;
+            RealFs.rename(&target, &old)?;
+        }
+        RealFs.rename(&new, &target)?;
+        RealFs.sync_dir(data_dir)?;
+        remove(&old)
+    });
+    saved.and(remove(&new))
+}
+
+fn remove(dir: &Path) -> Result<()> {
+    match RealFs.exists(dir)? {
+        true => fs::remove_dir_all(dir).map_err(|source| Error::io("remove", dir, source)),
+        false => Ok(()),
+    }
+}
