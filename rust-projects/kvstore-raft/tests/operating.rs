@@ -4,6 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod support;
+#[path = "operating/upgrade.rs"]
+mod upgrade;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -22,8 +22,8 @@ struct Counting;
 static ALLOCATOR: Counting = Counting;
 
 thread_local! {
-    /// Size in bytes of the largest single allocation of this thread since the last reset. Allocations of other threads are not recorded:
-    /// they hold only points, whose number `Cursor::take` has checked.
+    /// Size in bytes of the largest single allocation of this thread since the last reset. Allocations of worker threads are not recorded.
+    /// These threads decode points only after `Cursor::take` has checked that the input contains them.
     static LARGEST: Cell<usize> = const { Cell::new(0) };
 }
 
