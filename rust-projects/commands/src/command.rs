@@ -162,7 +162,7 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("SLOWLOG", -2, NO_KEYS),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
     read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
-    read("TOUCH", -2, ALL_KEYS, generic::exists),
+    read("TOUCH", -2, ALL_KEYS, generic::touch),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
     write("UNLINK", -2, ALL_KEYS, generic::del),
@@ -246,6 +246,29 @@ impl<'a> Command<'a> {
         matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
     }
 
+    /// Returns true for the write commands that do more than remove keys, rename them or change their expiry.
+    fn adds_data(&self) -> bool {
+        self.flow() == CommandKind::Write
+            && !matches!(
+                self.name(),
+                "DEL"
+                    | "DELEX"
+                    | "DELIFEQ"
+                    | "EXPIRE"
+                    | "EXPIREAT"
+                    | "FLUSHALL"
+                    | "FLUSHDB"
+                    | "GETDEL"
+                    | "GETEX"
+                    | "PERSIST"
+                    | "PEXPIRE"
+                    | "PEXPIREAT"
+                    | "RENAME"
+                    | "RENAMENX"
+                    | "UNLINK"
+            )
+    }
+
     /// Returns true for MSET, and for SET without options. What these commands read depends on the [`crate::LocalState`] of the server.
     pub fn is_blind(&self) -> bool {
         matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
@@ -280,6 +303,11 @@ impl<'a> Command<'a> {
     pub(crate) fn run(&self, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
         if context.version < self.spec.since {
             return Ok(self.spec.since.needed_for(self.spec.name));
+        }
+        if context.is_full && self.adds_data() {
+            return Ok(Reply::error(
+                "OOM command not allowed when used memory > 'maxmemory'.",
+            ));
         }
         let before = batch.len();
         let outcome = (self.spec.run)(self.args, context, batch);

@@ -23,6 +23,8 @@ pub struct Context<'a> {
     /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes nothing, so all replicas of the data need the same
     /// value.
     pub max_reply_bytes: usize,
+    /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add data are then refused.
+    pub is_full: bool,
     /// The selected database. [`crate::Session::handle`] replaces it by the database of its connection.
     pub database: Database,
     /// The state that the server keeps in memory for this data.

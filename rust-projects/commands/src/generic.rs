@@ -36,11 +36,20 @@ pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> O
     Ok(Reply::Integer(removed))
 }
 
-/// `EXISTS key ...`: returns the number of existing keys; a repeated key counts each time. Also used for TOUCH.
+/// `EXISTS key ...`: returns the number of existing keys; a repeated key counts each time.
 pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut present = 0;
     for key in &args[1..] {
         present += i64::from(context.has(key)?);
+    }
+    Ok(Reply::Integer(present))
+}
+
+/// `TOUCH key ...`: marks the keys as recently used, and returns the number of existing keys.
+pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let mut present = 0;
+    for key in &args[1..] {
+        present += i64::from(context.use_key(key)?.is_some());
     }
     Ok(Reply::Integer(present))
 }

@@ -3,10 +3,14 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 
+use bytes::Bytes;
 use storage::{Direction, Op, Reader};
 
+use crate::clock::StoreTime;
 use crate::cursors::Cursors;
+use crate::eviction::{Eviction, Evictor, MemoryLimit};
 use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
+use crate::recency::Recency;
 use crate::{Database, Result};
 
 /// Size of the filter for keys with extra records, in bytes. After one million such keys, it is wrong for 6 % of the other keys.
@@ -24,6 +28,8 @@ pub struct LocalState {
     /// True if the filter was built from the stored data.
     is_loaded: bool,
     random_numbers: AtomicU64,
+    /// Empty if the server has no memory limit.
+    evictor: OnceLock<Mutex<Evictor>>,
 }
 
 impl LocalState {
@@ -46,13 +52,59 @@ impl LocalState {
         Ok(state)
     }
 
-    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another state.
+    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another state. With a
+    /// memory limit, it must call it for all changes.
     pub fn record(&self, ops: &[Op]) {
+        if let Some(evictor) = self.evictor.get() {
+            lock(evictor).record(ops);
+        }
         for op in ops {
             if let Op::Put { key, .. } = op {
                 self.record_put(key);
             }
         }
+    }
+
+    /// Sets the memory limit. Further calls have no effect.
+    pub fn limit_memory(&self, limit: MemoryLimit) {
+        self.evictor.get_or_init(|| Mutex::new(Evictor::new(limit)));
+    }
+
+    /// Chooses the next keys to remove because of the memory limit. Reads nothing if the data is certainly within the limit.
+    ///
+    /// # Errors
+    /// Reading failed, or a value has an unknown format.
+    pub fn plan_eviction(&self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
+        match self.evictor.get() {
+            Some(evictor) => lock(evictor).plan(reader, now),
+            None => Ok(Eviction::default()),
+        }
+    }
+
+    /// Returns the engine keys of the heads that commands have read since the last call, if the eviction policy needs them. At most 1 MiB.
+    pub fn take_reads(&self) -> Vec<Bytes> {
+        self.with_recency(Recency::take_reads).unwrap_or_default()
+    }
+
+    /// Marks keys as recently used. `engine_keys` is the result of [`LocalState::take_reads`] on another replica.
+    ///
+    /// # Errors
+    /// Reading failed.
+    pub fn record_reads(&self, reader: &dyn Reader, engine_keys: &[Bytes]) -> Result<()> {
+        for key in engine_keys {
+            if Database::of_value_key(key).is_some() && reader.contains(key)? {
+                self.with_recency(|recency| recency.touch(key, false));
+            }
+        }
+        Ok(())
+    }
+
+    pub(crate) fn note_read(&self, database: Database, key: &[u8]) {
+        self.with_recency(|recency| recency.touch(&database.value_key(key), true));
+    }
+
+    fn with_recency<T>(&self, work: impl FnOnce(&mut Recency) -> T) -> Option<T> {
+        lock(self.evictor.get()?).recency.as_mut().map(work)
     }
 
     fn record_put(&self, engine_key: &[u8]) {

@@ -205,6 +205,7 @@ mod tests {
                 scripts: None,
                 max_reply_bytes: usize::MAX,
                 database: Database::default(),
+                is_full: false,
                 local: &local,
             };
             let mut batch = Batch::new();

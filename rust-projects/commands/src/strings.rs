@@ -16,7 +16,7 @@ use crate::{Context, Overlay, Result, Version};
 
 /// `GET key`: returns the value.
 pub(crate) fn get(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    value_reply(context, &args[1], context.get(&args[1])?)
+    value_reply(context, &args[1], context.use_key(&args[1])?)
 }
 
 /// `SET key value [NX | XX | IFEQ old | IFNE old] [GET] [EX s | PX ms | EXAT s | PXAT ms | KEEPTTL]`: sets the value and the expiry.
@@ -70,6 +70,7 @@ pub(crate) fn getex(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) ->
     let Some(old) = slot.head() else {
         return Ok(Reply::Null);
     };
+    context.local.note_read(context.database, key);
     match options {
         GetexOptions::Leave => {}
         // The key has no expiry. Write nothing, because EXEC would treat a write as a change of the key.
@@ -130,7 +131,7 @@ fn remove_if(
 pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut items = Items::new(context, "the reply", "ask for fewer keys at a time");
     for key in &args[1..] {
-        items.push(value_reply(context, key, context.get(key)?)?)?;
+        items.push(value_reply(context, key, context.use_key(key)?)?)?;
     }
     Ok(items.into_reply())
 }
@@ -157,7 +158,7 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 
 /// `STRLEN key`: returns the length of the value in bytes.
 pub(crate) fn strlen(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let value = context.get(&args[1])?;
+    let value = context.use_key(&args[1])?;
     Ok(length(value.map_or(0, |value| value.len())))
 }
 
@@ -173,7 +174,7 @@ pub(crate) fn append(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
 /// `GETRANGE key start end`: returns a part of the value. Both ends are inclusive, and negative ones count from the end.
 pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (start, end) = (integer(&args[2])?, integer(&args[3])?);
-    if let Some(head) = context.get(&args[1])?
+    if let Some(head) = context.use_key(&args[1])?
         && let Some(range) = range_within(head.len(), start, end)
     {
         return Ok(Reply::Bulk(head.part(context.reader, &args[1], range)?));
@@ -212,7 +213,12 @@ pub(crate) fn setrange(args: &[Bytes], context: &Context<'_>, batch: &mut Batch)
 /// `GETBIT key offset`: returns one bit of the value. Bits after the end of the value are 0.
 pub(crate) fn getbit(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let (index, mask) = bit_position(&args[2])?;
-    let byte = byte_at(context, &args[1], context.get(&args[1])?.as_ref(), index)?;
+    let byte = byte_at(
+        context,
+        &args[1],
+        context.use_key(&args[1])?.as_ref(),
+        index,
+    )?;
     Ok(Reply::Integer(i64::from(byte & mask != 0)))
 }
 
@@ -386,6 +392,13 @@ impl Context<'_> {
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Head>> {
         let head = Head::read(self.reader, self.database, key)?;
         Ok(head.filter(|head| !head.is_expired(self.now)))
+    }
+
+    /// Returns the same as [`Context::get`], and marks the key as recently used.
+    pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Head>> {
+        Ok(self
+            .get(key)?
+            .inspect(|_| self.local.note_read(self.database, key)))
     }
 
     /// Returns true if `key` exists and has not expired.

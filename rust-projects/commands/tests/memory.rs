@@ -106,6 +106,7 @@ impl Client {
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
                 database: commands::Database::default(),
+                is_full: false,
                 local: &LocalState::default(),
             },
             batch: &mut self.batch,

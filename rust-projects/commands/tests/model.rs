@@ -2,6 +2,7 @@
 
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 
+mod data;
 mod support;
 
 use std::collections::BTreeMap;

@@ -51,6 +51,7 @@ fn handle(
             scripts: None,
             max_reply_bytes: usize::MAX,
             database: commands::Database::default(),
+            is_full: false,
             local: &LocalState::default(),
         },
         batch,
@@ -198,4 +199,21 @@ fn readonly_command_enables_stale_reads_for_the_session() {
             "{spoiled:?}"
         );
     }
+}
+
+#[test]
+fn cluster_of_version_0_1_never_gets_a_select_for_its_log() {
+    let host = TestHost {
+        is_replicated: true,
+        version: Some(commands::Version::V0_1),
+        ..TestHost::default()
+    };
+    let mut session = Session::new(1);
+    let refused = ["SELECT 0", "SELECT 1", "MULTI", "SELECT 1", "EXEC"].map(|line| {
+        matches!(
+            session.admit(&words(line), &host, usize::MAX),
+            Admitted::Reply(Reply::Error(_)) | Admitted::Unwatch(Reply::Error(_))
+        )
+    });
+    assert_eq!(refused, [false, true, false, true, true]);
 }

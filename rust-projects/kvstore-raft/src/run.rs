@@ -349,6 +349,7 @@ fn settings(config: &Config, identity: &Identity) -> Settings {
         compact_bytes: segment_bytes,
         keep_bytes: segment_bytes / 4,
         pin_bytes: segment_bytes.saturating_mul(4),
+        memory_limit: config.clients.data_limit(),
         member: Some(member(config, identity)),
         ..defaults
     }

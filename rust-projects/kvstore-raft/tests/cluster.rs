@@ -145,3 +145,27 @@ fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
     nodes[2].kill();
     assert_repaired(&place, &mut nodes[1], "precious");
 }
+
+#[test]
+fn pipelined_commands_use_the_selected_database() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "k", "0"]), Reply::OK);
+    let mut client = connect(place.port(1));
+    let pipeline = "SELECT 1,SET k 1,MULTI,APPEND k a,SELECT 2,SET k 2,EXEC,APPEND k b,GET k,FLUSHDB,SELECT 1,GET k,RESET,GET k";
+    for request in pipeline.split(',') {
+        let words: Vec<_> = request.split(' ').map(str::as_bytes).collect();
+        client.send(&words).unwrap();
+    }
+    let replies = pipeline.split(',').map(|_| client.receive().unwrap());
+    let values: Vec<_> = replies
+        .filter(|reply| matches!(reply, Reply::Bulk(_)))
+        .collect();
+    assert_eq!(values, ["2b", "1a", "0"].map(Reply::bulk));
+    let keyspace =
+        "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\ndb1:keys=1,expires=0,avg_ttl=0\r\n";
+    assert_eq!(
+        call(&mut client, &["INFO", "keyspace"]),
+        Reply::bulk(keyspace)
+    );
+}

@@ -62,6 +62,7 @@ impl Default for Bounds {
 pub(crate) struct Moment<'a> {
     pub(crate) version: Version,
     pub(crate) now: StoreTime,
+    pub(crate) is_full: bool,
     pub(crate) local: &'a LocalState,
     /// Present only when the leader executes a request before it is in the log.
     pub(crate) scripts: Option<&'a dyn commands::Scripts>,
@@ -78,6 +79,7 @@ impl<'a> Moment<'a> {
             limits: Limits::default(),
             scripts: self.scripts,
             max_reply_bytes: MAX_REPLY_BYTES,
+            is_full: self.is_full,
             local: self.local,
         }
     }

@@ -122,6 +122,8 @@ pub enum PeerMessage {
     Clock(ClockMessage),
     /// The sender's address and version.
     Announce(Member),
+    /// The engine keys of the values that clients of a follower have read. The leader needs them for the eviction policy `allkeys-lru`.
+    UsedKeys(Vec<bytes::Bytes>),
     /// The receiver was removed from the cluster.
     Removed,
 }
@@ -192,6 +194,8 @@ pub struct Settings {
     pub pin_bytes: usize,
     /// Time between two searches for expired keys. Only the leader searches.
     pub expiry_interval: Duration,
+    /// Limit on the size of the Redis data; `None` for no limit. The limit of the current leader applies to the whole cluster.
+    pub memory_limit: Option<commands::eviction::MemoryLimit>,
     /// Number of log entries between two checks that the data of all replicas has the same hash.
     pub check_entries: u64,
     /// The server refuses requests while more than this many committed entries wait to be applied on it.
@@ -215,6 +219,7 @@ impl Settings {
             keep_bytes: 16 << 20,
             pin_bytes: 256 << 20,
             expiry_interval: Duration::from_millis(100),
+            memory_limit: None,
             check_entries: 10_000,
             max_unapplied_entries: 16_384,
             max_unapplied_bytes: 64 << 20,

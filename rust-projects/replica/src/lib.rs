@@ -51,6 +51,7 @@ mod clock;
 mod codec;
 mod decide;
 mod event;
+mod eviction;
 mod job;
 mod machine;
 mod orders;

@@ -120,6 +120,8 @@ pub(crate) struct MachineMetadata {
     /// Index of the last applied log entry that compares the servers' hashes ([`Body::Check`]), and the value of `hash` at this entry.
     noted: (Index, u64),
     pub(crate) sessions: Sessions,
+    /// True while commands that add data are refused because of the memory limit.
+    pub(crate) is_full: bool,
 }
 
 /// The replicated state machine: applies log entries to a storage engine.
@@ -132,6 +134,7 @@ pub struct Machine {
     pub(crate) region: Arc<Region>,
     /// The state of the commands that exists only on this server.
     pub(crate) local: Arc<LocalState>,
+    pub(crate) evicted_keys: u64,
     pub(crate) watches: KnownWatches,
     bounds: Bounds,
 }
@@ -172,6 +175,7 @@ impl Machine {
             region: Arc::new(region),
             local: Arc::new(local),
             watches: KnownWatches::default(),
+            evicted_keys: 0,
             bounds: Bounds::default(),
         })
     }
@@ -348,6 +352,7 @@ impl Machine {
                 }
                 self.own.noted = (index, self.own.hash);
             }
+            Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {
                 self.own.time.offset_ms = ms;
@@ -466,6 +471,7 @@ impl Machine {
 impl MachineMetadata {
     pub(crate) fn moment<'a>(&self, local: &'a LocalState) -> Moment<'a> {
         Moment {
+            is_full: self.is_full,
             version: self.version,
             now: self.time,
             local,
@@ -506,6 +512,7 @@ impl MachineMetadata {
         if self.version >= Version::V0_2 {
             out.put_i64_le(self.time.offset_ms);
             out.put_u64_le(self.ahead_at_upgrade_ms);
+            out.put_u8(self.is_full.into());
         }
         out
     }
@@ -520,6 +527,7 @@ impl MachineMetadata {
             },
             time: StoreTime::at(decoder.u64()?),
             ahead_at_upgrade_ms: 0,
+            is_full: false,
             hash: decoder.u64()?,
             noted: (decoder.u64()?, decoder.u64()?),
             configuration: configuration(&mut decoder)?,
@@ -528,6 +536,7 @@ impl MachineMetadata {
         if own.version >= Version::V0_2 {
             own.time.offset_ms = decoder.u64()?.cast_signed();
             own.ahead_at_upgrade_ms = decoder.u64()?;
+            own.is_full = decoder.u8()? != 0;
         }
         decoder.end()?;
         Ok(own)

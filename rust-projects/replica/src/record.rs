@@ -4,6 +4,7 @@ use std::ops::Bound;
 
 use bytes::{BufMut, Bytes};
 use commands::Version;
+use commands::eviction::Eviction;
 use raft::{Index, NodeId};
 use storage::{Batch, KeyRange, Op};
 
@@ -57,6 +58,8 @@ pub(crate) enum Body {
     Announce(NodeId, Member),
     /// Applies changes that a client computed from the leader's state.
     Changes(Changes),
+    /// Removes the keys that the leader has chosen because of the memory limit. Since version 0.2.
+    Evict(Eviction),
     /// Sets the difference between the Unix time and the steady time of the cluster, in milliseconds.
     ClockOffset(i64),
     /// Applies the result of a client's request that the leader has executed.
@@ -73,6 +76,7 @@ const CHANGES: u8 = 4;
 const UPGRADE: u8 = 5;
 const CLOCK_OFFSET: u8 = 6;
 const EXECUTED: u8 = 8;
+const EVICT: u8 = 11;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -112,6 +116,13 @@ impl Record {
                 out.put_u8(CLOCK_OFFSET);
                 out.put_i64_le(*ms);
             }
+            Body::Evict(eviction) => {
+                out.extend([EVICT, eviction.is_full.into()]);
+                put_len(&mut out, eviction.victims.len());
+                for victim in &eviction.victims {
+                    put_bytes(&mut out, victim);
+                }
+            }
             Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
         }
         out.into()
@@ -131,6 +142,10 @@ impl Record {
             EXECUTED => Body::Executed(origin(&mut decoder)?, executed(&mut decoder)?),
             CHANGES => Body::Changes(changes(&mut decoder)?),
             CLOCK_OFFSET => Body::ClockOffset(decoder.u64()?.cast_signed()),
+            EVICT => Body::Evict(Eviction {
+                is_full: decoder.u8()? != 0,
+                victims: decoder.many(Decoder::bytes)?,
+            }),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
             _ => return Err(Malformed),
         };
@@ -315,6 +330,8 @@ mod tests {
         let command = prop::collection::vec(argument, 0..4);
         prop_oneof![
             Just(Body::Advance),
+            (command.clone(), any::<bool>())
+                .prop_map(|(victims, is_full)| Body::Evict(Eviction { victims, is_full })),
             any::<i64>().prop_map(Body::ClockOffset),
             Just(Body::Upgrade(Version::LATEST)),
             any::<[u64; 2]>().prop_map(|[at, noted]| Body::Check { at, noted }),

@@ -252,6 +252,7 @@ impl Replica {
             }
             PeerMessage::Clock(message) => self.receive_clock_message(from, message),
             PeerMessage::Announce(member) => self.announced(from, member)?,
+            PeerMessage::UsedKeys(keys) => self.keys_were_used(&keys)?,
             PeerMessage::Removed => self.was_removed(),
         }
         Ok(())

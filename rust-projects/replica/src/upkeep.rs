@@ -12,6 +12,8 @@ use crate::replica::Replica;
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     next_expiry_check: Time,
+    /// The earliest time at which this follower tells the leader again which keys were read.
+    pub(crate) next_read_report: Time,
     /// Index of the latest log entry that this leader proposed to delete expired keys or to compare the replicas' hashes. The leader proposes another
     /// such entry only after this one is applied.
     proposed: Index,
@@ -32,6 +34,7 @@ impl Maintenance {
     pub(crate) fn new(applied: Index, now: Time) -> Self {
         Self {
             next_expiry_check: now,
+            next_read_report: now,
             proposed: 0,
             last_check: applied,
             unflushed_bytes: 0,
@@ -94,8 +97,12 @@ impl Replica {
             self.upkeep.unflushed_bytes = 0;
             self.actions.flush = Some(applied);
         }
+        self.track_memory();
         if !self.is_leader() || self.scripts.holds_log() || self.upkeep.proposed > applied {
             return Ok(());
+        }
+        if let Some(eviction) = self.machine.next_eviction()? {
+            self.propose_upkeep(eviction)?;
         }
         if applied >= self.upkeep.last_check + self.settings.check_entries {
             self.upkeep.last_check = applied;

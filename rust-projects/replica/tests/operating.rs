@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use commands::Version;
+use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId};
 use replica::{
     Answer, Event, FORMAT, Member, MembershipError, Order, Recovered, Replica, Restore, Settings,
@@ -408,4 +409,59 @@ fn server_older_than_the_cluster_version_cannot_join() {
     let refused = founded_by(3).order(Order::Add(4, old_member(4)));
     let too_old = MembershipError::TooOld(4, Version::LATEST);
     assert_eq!(refused, Answer::MembershipError(too_old));
+}
+
+/// Changes the settings so that three keys of one byte with values of one byte fit into the memory limit.
+fn limited(policy: Policy) -> impl Fn(&mut Settings) {
+    move |its| {
+        settings(its);
+        its.memory_limit = Some(MemoryLimit {
+            max_bytes: 210,
+            policy,
+        });
+    }
+}
+
+/// Sends a write command to a follower, and waits until all servers have applied its effects.
+fn write_and_wait(cluster: &mut Cluster, words: &str) -> Answer {
+    let client = cluster.write(cluster.follower(), words);
+    cluster.pass(500);
+    cluster.answer(client).unwrap()
+}
+
+#[test]
+fn reads_on_a_follower_protect_a_key_from_eviction() {
+    let mut cluster = Cluster::new(limited(Policy::AllKeysLru));
+    write_and_wait(&mut cluster, "MSET a 1 b 1 c 1");
+    cluster.read(cluster.follower(), "GET a");
+    cluster.pass(500);
+    write_and_wait(&mut cluster, "SET d 1");
+    let kept = wire::Reply::Array(["a", "c", "d"].map(wire::Reply::bulk).into());
+    for node in 1..=3 {
+        assert_eq!(cluster.read_stale(node, "KEYS *"), kept);
+    }
+}
+
+#[test]
+fn all_servers_obey_the_memory_limit_of_the_leader() {
+    let mut cluster = Cluster::new(limited(Policy::NoEviction));
+    write_and_wait(&mut cluster, "MSET a 1 b 1 c 1 d 1");
+    cluster.restart(cluster.follower(), settings);
+    let refused = write_and_wait(&mut cluster, "SET e 1");
+    assert!(format!("{refused:?}").contains("OOM"), "{refused:?}");
+    write_and_wait(&mut cluster, "DEL a b");
+    assert_eq!(
+        write_and_wait(&mut cluster, "SET e 1"),
+        support::one(wire::Reply::OK)
+    );
+}
+
+#[test]
+fn cluster_of_version_0_1_does_not_evict() {
+    let mut cluster = Cluster::new(|its| {
+        limited(Policy::AllKeysLru)(its);
+        its.member.as_mut().unwrap().version = "0.1.0".to_owned();
+    });
+    write_and_wait(&mut cluster, "MSET a 1 b 1 c 1 d 1");
+    assert_eq!(cluster.read_stale(1, "DBSIZE"), wire::Reply::Integer(4));
 }

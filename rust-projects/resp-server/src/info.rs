@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::sync::atomic::Ordering::Relaxed;
 
+use commands::keyspace::{KeyCount, Summary};
+
 use crate::process::Usage;
 use crate::{Clients, slowlog};
 
@@ -52,6 +54,25 @@ impl Info<'_> {
             name.to_owned(),
             value.to_string().replace(['\r', '\n'], " "),
         ));
+    }
+
+    /// Adds the size of the data, and the number of keys in each database.
+    pub fn set_data(&mut self, summary: &commands::Result<Summary>) {
+        let summary = match summary {
+            Ok(summary) => summary,
+            Err(error) => return self.set("Keyspace", "error", error),
+        };
+        self.set("Memory", "used_memory_dataset", summary.used_bytes);
+        for KeyCount {
+            database,
+            keys,
+            expiring,
+        } in &summary.counts
+        {
+            // Tools need the field `avg_ttl`. As in Redis, 0 means that the average is unknown.
+            let value = format_args!("keys={keys},expires={expiring},avg_ttl=0");
+            self.set("Keyspace", &format!("db{database}"), value);
+        }
     }
 
     /// Returns the text of the reply.
@@ -104,6 +125,9 @@ impl Clients {
             "mem_clients_normal",
             stats.memory_bytes.load(Relaxed),
         );
+        let policy = config.options.max_memory_policy;
+        info.set("Memory", "maxmemory", config.options.max_memory);
+        info.set("Memory", "maxmemory_policy", policy.name());
         // A server accepts clients only after it has opened its data.
         info.set("Persistence", "loading", 0);
         info.set(
@@ -148,6 +172,11 @@ impl Clients {
             (
                 "maxmemory-clients",
                 config.options.max_memory_bytes().to_string(),
+            ),
+            ("maxmemory", config.options.max_memory.to_string()),
+            (
+                "maxmemory-policy",
+                config.options.max_memory_policy.name().to_owned(),
             ),
             ("port", config.port.to_string()),
             ("slowlog-log-slower-than", slow.as_micros().to_string()),

@@ -42,6 +42,7 @@ impl Store {
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
             database: Database::default(),
+            is_full: false,
             local: &LocalState::default(),
         };
         let (mut batch, mut text) = (Batch::new(), Vec::new());

@@ -121,6 +121,17 @@ fn check(reader: &dyn Reader, model: &Map, range: &KeyRange, direction: Directio
     );
     let keys = reader.scan_keys(range, direction).map(Result::unwrap);
     assert!(keys.eq(expected.iter().map(|(key, _)| (*key).clone())));
+    for column in [0, b'a', 0xff] {
+        let pairs = model.iter().filter(|(key, _)| key.first() == Some(&column));
+        let sizes: Vec<_> = pairs
+            .map(|(key, value)| (key.len() + value.len()) as u64)
+            .collect();
+        let usage = reader.usage(column).unwrap();
+        assert_eq!(
+            (usage.keys, usage.bytes),
+            (sizes.len() as u64, sizes.iter().sum())
+        );
+    }
 }
 
 /// An engine, its model, and snapshots of both.

@@ -130,6 +130,28 @@ pub(crate) fn counted_bytes(usage: Usage) -> u64 {
     usage.bytes + usage.keys * RECORD_OVERHEAD_BYTES
 }
 
+/// The statistics of all databases, for INFO.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Summary {
+    /// The number of keys in each database that is not empty.
+    pub counts: Vec<KeyCount>,
+    /// The result of [`used_bytes`].
+    pub used_bytes: u64,
+}
+
+impl Summary {
+    /// Returns the statistics of the data in `reader`.
+    ///
+    /// # Errors
+    /// Reading failed, or a value or an expiry entry has an unknown format.
+    pub fn read(reader: &dyn Reader, now: StoreTime) -> Result<Self> {
+        Ok(Self {
+            counts: counts(reader, now)?,
+            used_bytes: used_bytes(reader)?,
+        })
+    }
+}
+
 /// The number of keys in a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct KeyCount {
@@ -139,22 +161,6 @@ pub struct KeyCount {
     pub keys: u64,
     /// Number of keys with an expiry. Outdated expiry entries of version 0.1 are included.
     pub expiring: u64,
-}
-
-impl KeyCount {
-    /// Returns the name and the value of the database's field in the section `Keyspace` of INFO. As in Redis, `avg_ttl=0` means that the average is
-    /// unknown.
-    pub fn info_field(&self) -> (String, String) {
-        let Self {
-            database,
-            keys,
-            expiring,
-        } = self;
-        (
-            format!("db{database}"),
-            format!("keys={keys},expires={expiring},avg_ttl=0"),
-        )
-    }
 }
 
 /// Returns the number of keys at `now` in each database that is not empty.

@@ -38,7 +38,7 @@ pub fn expire_due(
             head.remove(reader, entry.database, &entry.key, &mut removals)?;
             swept.keys += 1;
         } else {
-            removals.delete(entry.database.expiry_key(entry.at_ms, &entry.key));
+            removals.delete(entry.engine_key());
         }
         swept.entries += 1;
     }
@@ -106,18 +106,28 @@ impl ExpiryEntry {
         reader
             .scan_keys(&range, Direction::Forward)
             .map(move |entry| {
-                let mut key = entry?;
-                let len = key.len();
-                key.advance(1);
-                let at_ms = key
-                    .try_get_u64()
-                    .map_err(|_| Error::TruncatedExpiry { len })?;
-                Ok(Self {
-                    database,
-                    key,
-                    at_ms,
-                })
+                let entry = entry?;
+                let len = entry.len();
+                Self::decode(entry).ok_or(Error::TruncatedExpiry { len })
             })
+    }
+
+    /// Returns the entry with the engine key `key`, or `None` if this is not the key of an expiry entry.
+    pub(crate) fn decode(mut key: Bytes) -> Option<Self> {
+        let (database, Column::Expiry, _) = Database::split(&key)? else {
+            return None;
+        };
+        key.advance(1);
+        let at_ms = key.try_get_u64().ok()?;
+        Some(Self {
+            database,
+            key,
+            at_ms,
+        })
+    }
+
+    pub(crate) fn engine_key(&self) -> Bytes {
+        self.database.expiry_key(self.at_ms, &self.key)
     }
 
     /// Returns the entries of all databases, the earliest first.

@@ -37,6 +37,8 @@ const START_MS: u64 = 1_700_000_000_000;
 pub(crate) struct TestHost {
     pub(crate) password: Option<Vec<u8>>,
     pub(crate) is_replicated: bool,
+    /// The cluster version; `None` for the latest.
+    pub(crate) version: Option<commands::Version>,
 }
 
 impl Connections for TestHost {
@@ -72,6 +74,10 @@ impl ServerInfo for TestHost {
 
     fn version(&self) -> &'static str {
         "7.0.15"
+    }
+
+    fn cluster_version(&self) -> commands::Version {
+        self.version.unwrap_or(commands::Version::LATEST)
     }
 
     fn is_replicated(&self) -> bool {
@@ -175,6 +181,7 @@ impl World {
                 scripts: None,
                 max_reply_bytes: self.max_reply_bytes,
                 database: commands::Database::default(),
+                is_full: false,
                 local: &self.local,
             },
             batch: &mut batch,

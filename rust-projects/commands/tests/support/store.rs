@@ -1,9 +1,13 @@
 //! A store in memory that executes commands without a session.
 
+use std::sync::Mutex;
+
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Command, Context, Database, LocalState, Version, execute, keyspace};
-use storage::{Batch, Engine, Limits, MemoryEngine, Reader};
+use storage::{
+    Batch, Direction, Engine, Entries, KeyRange, Keys, Limits, MemoryEngine, Reader, Usage,
+};
 use wire::Reply;
 
 pub(crate) struct Store {
@@ -11,6 +15,7 @@ pub(crate) struct Store {
     pub(crate) now_ms: u64,
     pub(crate) version: Version,
     pub(crate) local: LocalState,
+    pub(crate) is_full: bool,
     database: Database,
 }
 
@@ -29,6 +34,7 @@ impl Store {
             data,
             now_ms: 1_000_000,
             version: Version::LATEST,
+            is_full: false,
             database: Database::default(),
         }
     }
@@ -48,6 +54,7 @@ impl Store {
             limits: Limits::default(),
             max_reply_bytes: usize::MAX,
             database: self.database,
+            is_full: self.is_full,
             local: &self.local,
         };
         let mut batch = Batch::new();
@@ -75,5 +82,60 @@ impl Store {
         keyspace::expire_due(&self.data, StoreTime::at(self.now_ms), limit, &mut batch).unwrap();
         self.data.write(&batch).unwrap();
         batch
+    }
+}
+
+/// A reader that counts the records and the bytes of the values that it returns. A missing key counts as a record.
+pub(crate) struct Metered<'a> {
+    data: &'a MemoryEngine,
+    read: Mutex<Usage>,
+}
+
+impl<'a> Metered<'a> {
+    pub(crate) fn new(data: &'a MemoryEngine) -> Self {
+        Self {
+            data,
+            read: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn read(&self) -> Usage {
+        *self.read.lock().unwrap()
+    }
+
+    fn count(&self, bytes: usize) {
+        self.read.lock().unwrap().change(b"", None, Some(bytes));
+    }
+}
+
+impl Reader for Metered<'_> {
+    fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        self.data
+            .get(key)
+            .inspect(|value| self.count(value.as_ref().map_or(0, Bytes::len)))
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        Box::new(
+            self.data
+                .scan(range, direction)
+                .inspect(|entry| self.count(entry.as_ref().unwrap().1.len())),
+        )
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        Box::new(
+            self.data
+                .scan_keys(range, direction)
+                .inspect(|_| self.count(0)),
+        )
+    }
+
+    fn usage(&self, column: u8) -> storage::Result<Usage> {
+        self.data.usage(column)
     }
 }

@@ -15,6 +15,7 @@ use commands::{
     Context, Decision, LocalState, Scripts, ServerInfo, Session, SessionContext, WatchTable,
     keyspace,
 };
+use resp_server::prometheus::Counter;
 use scripting::Interpreter;
 use storage::{Batch, Durability, Limits, Seq};
 use wire::Protocol;
@@ -30,6 +31,8 @@ pub(crate) struct Executor {
     committer: Arc<Committer>,
     limits: Limits,
     max_reply_bytes: usize,
+    has_memory_limit: bool,
+    pub(crate) evicted_keys: Arc<Counter>,
     state: Mutex<State>,
 }
 
@@ -37,6 +40,8 @@ struct State {
     scripts: Interpreter,
     watches: WatchTable,
     local: LocalState,
+    /// True if the last eviction has failed.
+    eviction_fails: bool,
     /// Changes of the current command; reused to save allocations.
     batch: Batch,
     /// Changes of earlier commands that are not submitted to the engine yet, and the replies that wait for their submission.
@@ -52,7 +57,14 @@ impl Executor {
         config: &Config,
     ) -> commands::Result<Self> {
         let engine_limits = engine.limits();
+        let local = LocalState::load(engine.latest())?;
+        let memory_limit = config.clients.data_limit();
+        if let Some(limit) = memory_limit {
+            local.limit_memory(limit);
+        }
         Ok(Self {
+            has_memory_limit: memory_limit.is_some(),
+            evicted_keys: Arc::default(),
             limits: Limits {
                 value_bytes: engine_limits
                     .value_bytes
@@ -63,7 +75,8 @@ impl Executor {
             state: Mutex::new(State {
                 scripts: Interpreter::new(scripting::system_clock),
                 watches: WatchTable::new(),
-                local: LocalState::load(engine.latest())?,
+                local,
+                eviction_fails: false,
                 batch: Batch::new(),
                 pending: RefCell::default(),
                 time: ClockUpdater::resume(engine.latest())?,
@@ -147,6 +160,7 @@ impl Pipeline<'_> {
         host: &dyn ServerInfo,
         replies: &mut Vec<u8>,
     ) -> AfterReply {
+        let is_full = self.decider.has_memory_limit && !self.has_failed && self.make_room(host);
         let protocol = session.reply_protocol();
         let state = &mut *self.state;
         state.batch.clear();
@@ -167,6 +181,7 @@ impl Pipeline<'_> {
                 scripts: Some(&state.scripts),
                 max_reply_bytes: self.decider.max_reply_bytes,
                 database: commands::Database::default(),
+                is_full,
                 local: &state.local,
             },
             batch: &mut state.batch,
@@ -187,6 +202,9 @@ impl Pipeline<'_> {
         if pending.is_submitted() {
             pending.encode(protocol, replies);
         }
+        if self.decider.has_memory_limit {
+            state.local.record(state.batch.ops());
+        }
         pending.add(reply, &mut state.batch);
         if pending.is_full() {
             pending.submit(engine, self.has_failed);
@@ -195,6 +213,39 @@ impl Pipeline<'_> {
             pending.encode(session.reply_protocol(), replies);
         }
         then
+    }
+
+    /// Removes keys if the data exceeds the memory limit. Returns true if commands that add data must be refused.
+    fn make_room(&mut self, host: &dyn ServerInfo) -> bool {
+        let result = self.evict(host);
+        let has_warned = std::mem::replace(&mut self.state.eviction_fails, result.is_err());
+        if let Err(error) = &result
+            && !has_warned
+        {
+            tracing::warn!(%error, "cannot evict keys; commands that add data are refused");
+        }
+        result.unwrap_or(true)
+    }
+
+    fn evict(&mut self, host: &dyn ServerInfo) -> commands::Result<bool> {
+        let state = &mut *self.state;
+        let view = View {
+            engine: &*self.decider.engine,
+            has_failed: self.has_failed,
+            pending: &state.pending,
+            host,
+            read_bytes: &self.read_bytes,
+        };
+        let eviction = state.local.plan_eviction(&view, self.now)?;
+        let mut batch = Batch::new();
+        let evicted = eviction.apply(&view, &mut batch)?;
+        if !batch.is_empty() {
+            self.decider.engine.submit(&batch)?;
+            state.local.record(batch.ops());
+            state.watches.touch(batch.ops());
+            self.decider.evicted_keys.add(evicted);
+        }
+        Ok(eviction.is_full)
     }
 
     /// Removes up to `limit` expired entries. Returns whether there may be more expired entries, and the number of removed keys.
@@ -209,7 +260,9 @@ impl Pipeline<'_> {
         if state.batch.is_empty() {
             return Ok((false, 0));
         }
-        let submitted = engine.submit(&state.batch);
+        let submitted = engine
+            .submit(&state.batch)
+            .map(|_| state.local.record(state.batch.ops()));
         state.batch.clear();
         submitted?;
         Ok((swept.entries >= limit, swept.keys))

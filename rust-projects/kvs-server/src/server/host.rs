@@ -5,7 +5,7 @@ use std::sync::Arc;
 use commands::{Connections, ServerInfo, keyspace};
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, Info, REDIS_VERSION};
-use storage::Durability;
+use storage::{Durability, EngineKind};
 
 use super::clock::Clock;
 use super::committer::Committer;
@@ -20,6 +20,8 @@ pub(crate) struct ServerHost {
     pub(crate) committer: Arc<Committer>,
     /// Number of expired keys removed in the background.
     pub(crate) expired_keys: Counter,
+    /// Number of keys removed because of the memory limit.
+    pub(crate) evicted_keys: Arc<Counter>,
 }
 
 impl ServerHost {
@@ -39,18 +41,6 @@ impl ServerHost {
             set(name, value);
         }
     }
-
-    fn keyspace(&self, info: &mut Info<'_>) {
-        match keyspace::counts(self.engine.latest(), self.clock.now()) {
-            Ok(counts) => {
-                for count in counts {
-                    let (name, value) = count.info_field();
-                    info.set("Keyspace", &name, value);
-                }
-            }
-            Err(error) => info.set("Keyspace", "error", error),
-        }
-    }
 }
 
 impl ServerInfo for ServerHost {
@@ -65,10 +55,19 @@ impl ServerInfo for ServerHost {
         info.set("Server", "io_threads", self.config.threads);
         info.set("Server", "clock_skew_ms", self.clock.skew_ms());
         info.set("Stats", "expired_keys", self.expired_keys.get());
+        info.set("Stats", "evicted_keys", self.evicted_keys.get());
         info.set("Replication", "connected_slaves", 0);
         self.persistence(&mut info);
-        if info.wants("Keyspace") {
-            self.keyspace(&mut info);
+        // The other engines must read all data to count it, so the client must name the section.
+        let is_counted = match self.engine.kind() {
+            EngineKind::Kvs => info.wants("Keyspace") || info.wants("Memory"),
+            _ => sections.iter().any(|name| name == "keyspace"),
+        };
+        if is_counted {
+            info.set_data(&keyspace::Summary::read(
+                self.engine.latest(),
+                self.clock.now(),
+            ));
         }
         info.into_text()
     }

@@ -51,6 +51,11 @@ pub enum ServerError {
     /// The limit on open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),
+    /// A memory limit is set, but the engine does not know the size of its data.
+    #[error(
+        "--max-memory does not work with the engine `{0}`: remove the option, or use the engine `kvs`"
+    )]
+    MemoryLimit(storage::EngineKind),
     /// The stored keys can't be read.
     #[error(transparent)]
     Data(#[from] commands::Error),
@@ -89,6 +94,9 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     let socket = bind(config.addr)?;
     let opened = open::open(config.engine, &config.data_dir, config.sync)?;
     let engine = Arc::clone(&opened.engine);
+    if config.clients.data_limit().is_some() && engine.kind() != storage::EngineKind::Kvs {
+        return Err(ServerError::MemoryLimit(engine.kind()));
+    }
     let (committer, thread) = Committer::start(Arc::clone(&engine)).map_err(ServerError::Start)?;
     let served = runtime(config.threads)
         .map_err(ServerError::Start)
@@ -195,6 +203,7 @@ fn share(
     let clients = Clients::new(config.for_connections(addr.port()), Arc::default());
     let decider = Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?;
     let clock = decider.clock();
+    let evicted_keys = Arc::clone(&decider.evicted_keys);
     Ok(Arc::new(Shared {
         decider,
         committer: Arc::clone(committer),
@@ -206,6 +215,7 @@ fn share(
             engine_stats: opened.stats,
             committer: Arc::clone(committer),
             expired_keys: Counter::default(),
+            evicted_keys,
         },
     }))
 }

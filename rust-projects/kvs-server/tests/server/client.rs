@@ -20,11 +20,13 @@ fn exported_data_can_be_imported_into_another_server() {
     }
     let () = db.set(&b"\xff\x00raw"[..], &b"\x80\x81"[..]).unwrap();
     let () = db.set_ex("temporary", "v", 1000).unwrap();
+    from.raw()
+        .ask(b"SELECT 15\r\nSET other v\r\n", b"+OK\r\n+OK\r\n");
     let file = dir.path().join("pairs.jsonl");
     let file = file.to_str().unwrap();
     let export = client(&from, &["export", file]);
     assert!(export.status.success(), "{}", stderr(&export));
-    assert_eq!(fs::read_to_string(file).unwrap().lines().count(), 3002);
+    assert_eq!(fs::read_to_string(file).unwrap().lines().count(), 3003);
 
     let (to, _dir) = Server::in_memory(&[]);
     let import = client(&to, &["import", file]);
@@ -35,6 +37,8 @@ fn exported_data_can_be_imported_into_another_server() {
     );
     let mut db = to.connect();
     assert_eq!(to.keys(), 3002);
+    to.raw()
+        .ask(b"SELECT 15\r\nEXISTS other\r\n", b"+OK\r\n:1\r\n");
     assert_eq!(db.get::<_, String>("key:02999").unwrap(), "value 2999\n");
     assert_eq!(
         db.get::<_, Vec<u8>>(&b"\xff\x00raw"[..]).unwrap(),

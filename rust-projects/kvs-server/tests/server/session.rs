@@ -265,3 +265,23 @@ fn a_silent_connection_is_closed_after_the_idle_timeout() {
     assert_eq!(silent.until_closed(), "");
     assert!(began.elapsed() >= Duration::from_millis(900));
 }
+
+#[test]
+fn server_evicts_unused_keys_above_the_memory_limit() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(
+        dir.path(),
+        &["--max-memory=10kb", "--max-memory-policy=allkeys-lru"],
+    );
+    let mut watcher = server.raw();
+    watcher.ask(b"MSET hot 1 cold 1\r\nWATCH cold\r\n", b"+OK\r\n+OK\r\n");
+    let pipeline: String = (0..500)
+        .map(|key| format!("SET {key} v\r\nSTRLEN hot\r\n"))
+        .collect();
+    server
+        .raw()
+        .ask(pipeline.as_bytes(), &b"+OK\r\n:1\r\n".repeat(500));
+    assert!((10_000..=10_240).contains(&server.info("used_memory_dataset")));
+    assert_eq!(server.info("evicted_keys") + server.keys() as u64, 502);
+    watcher.ask(b"MULTI\r\nEXEC\r\n", b"+OK\r\n*-1\r\n");
+}

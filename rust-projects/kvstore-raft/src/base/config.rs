@@ -118,6 +118,11 @@ impl CommonSettings {
                 "--election-timeout-ms={}",
                 config.election_timeout.as_millis()
             ),
+            format!("--max-memory={}", config.clients.max_memory),
+            format!(
+                "--max-memory-policy={}",
+                config.clients.max_memory_policy.name()
+            ),
             format!("--password-file={}", is_set(access.password_file.is_some())),
             format!(
                 "--client-tls-cert={}",

@@ -60,6 +60,7 @@ pub(crate) fn encode(cluster: &str, from: NodeId, to: NodeId, message: PeerMessa
         }
         PeerMessage::Room(bytes) => pb::message::Body::Room(bytes),
         PeerMessage::Clock(message) => encode_clock(message),
+        PeerMessage::UsedKeys(keys) => pb::message::Body::UsedKeys(pb::UsedKeys { keys }),
         PeerMessage::Announce(member) => pb::message::Body::Announce(pb::Announce {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -131,6 +132,7 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
             steady_ms: reply.steady_ms,
         }),
         pb::message::Body::Expire(_) => PeerMessage::Clock(ClockMessage::Expire),
+        pb::message::Body::UsedKeys(used) => PeerMessage::UsedKeys(used.keys),
         pb::message::Body::Announce(member) => PeerMessage::Announce(checked_member(Member {
             peer_addr: member.peer_addr,
             client_addr: member.client_addr,
@@ -521,6 +523,7 @@ mod tests {
             why,
         });
         let others = [
+            PeerMessage::UsedKeys(vec!["rkey".into()]),
             PeerMessage::Forward {
                 term: 5,
                 origin,

@@ -145,7 +145,7 @@ pub(crate) enum NodeRequest {
     /// The end of an engine's sync. If the sync succeeded, the engine is durable up to the index.
     Flushed(Arc<dyn StateEngine>, Index, Result<(), storage::Error>),
     /// Asks for the node's status.
-    Status(oneshot::Sender<Status>),
+    Status(oneshot::Sender<(Status, DataStatus)>),
     /// Asks for a detailed report.
     Report(oneshot::Sender<Report>),
     /// An operator's command.
@@ -174,6 +174,14 @@ pub(crate) struct Report {
     pub(crate) progress: BTreeMap<NodeId, (Index, Duration)>,
     /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be read.
     pub(crate) safe_point: Option<Timestamp>,
+}
+
+/// The statistics of a node's Redis data.
+#[derive(Debug)]
+pub(crate) struct DataStatus {
+    pub(crate) summary: commands::Result<commands::keyspace::Summary>,
+    /// Number of keys that the node has evicted since its start.
+    pub(crate) evicted_keys: u64,
 }
 
 /// The status of a node.
@@ -450,7 +458,7 @@ impl NodeHandle {
     }
 
     /// Returns the node's status; `None` if it has stopped.
-    pub(crate) async fn status(&self) -> Option<Status> {
+    pub(crate) async fn status(&self) -> Option<(Status, DataStatus)> {
         self.question(NodeRequest::Status).await
     }
 

@@ -24,7 +24,7 @@ use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
 use super::peers::Peers;
 use super::request_queue::{
-    NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
+    DataStatus, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
 };
 use crate::base::metrics::Consistency;
 use crate::base::now_ms;
@@ -277,7 +277,9 @@ impl Node {
                     self.flushed(&engine, index, synced)?;
                 }
                 // The receiver of a status, report or export may have given up.
-                NodeRequest::Status(answer) => drop(answer.send(self.status())),
+                NodeRequest::Status(answer) => {
+                    drop(answer.send((self.status(), self.data_status())))
+                }
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
                 NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
@@ -476,6 +478,14 @@ impl Node {
             applied: self.replica.machine().applied().index,
             hash: self.replica.machine().hash(),
             clock_skew_ms: self.replica.clock_skew_ms(),
+        }
+    }
+
+    fn data_status(&self) -> DataStatus {
+        let machine = self.replica.machine();
+        DataStatus {
+            summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
+            evicted_keys: machine.evicted_keys(),
         }
     }
 

@@ -21,7 +21,7 @@ use wire::{Limits, Protocol, Reply};
 use crate::base::access::Guard;
 use crate::base::handshake::handshake;
 use crate::base::metrics::Consistency;
-use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, NodeHandle, Status};
+use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, DataStatus, NodeHandle, Status};
 
 /// Maximum number of pipelined commands that are executed together.
 const MAX_GROUP_COMMANDS: usize = 256;
@@ -458,7 +458,7 @@ fn refusal(answer: &Answer) -> Reply {
 struct NodeHost {
     clients: Arc<Clients>,
     /// Status of the node at the client's last INFO command.
-    status: Option<Status>,
+    status: Option<(Status, DataStatus)>,
     /// The cluster version at the client's last SELECT command.
     version: Version,
 }
@@ -471,7 +471,9 @@ impl ServerInfo for NodeHost {
     fn info(&self, sections: &[String]) -> String {
         let mut info = self.clients.info(sections);
         info.set("Server", "kvs_node_version", env!("CARGO_PKG_VERSION"));
-        if let Some(status) = self.status {
+        if let Some((status, data)) = &self.status {
+            info.set_data(&data.summary);
+            info.set("Stats", "evicted_keys", data.evicted_keys);
             let leader = status
                 .leader
                 .map_or("none".to_owned(), |leader| leader.to_string());

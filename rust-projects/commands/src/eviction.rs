@@ -1,0 +1,188 @@
+//! The memory limit: chooses and removes keys when the data becomes too large.
+//!
+//! One server chooses the keys ([`crate::LocalState::plan_eviction`]), because the choice depends on the reads that it has seen. Every replica then removes
+//! the same keys ([`Eviction::apply`]). The size of the data is [`keyspace::used_bytes`].
+
+use bytes::Bytes;
+use storage::{Batch, Op, Reader, Usage};
+
+use crate::clock::StoreTime;
+use crate::keyspace::{self, ExpiryEntry, Head};
+use crate::recency::Recency;
+use crate::{Database, Result};
+
+/// Number of bytes that an eviction may free in addition to twice the recent writes. So a lower limit is reached in many short steps.
+const STEP_BYTES: u64 = 256 << 10;
+/// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must fit into a log entry.
+const MAX_KEYS_BYTES: usize = 4 << 20;
+
+/// The keys that a server removes when its data exceeds the limit. The names are those of Redis.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Policy {
+    /// Removes no keys.
+    #[default]
+    NoEviction,
+    /// Removes the keys that were not used for the longest time.
+    AllKeysLru,
+    /// Removes the keys that expire first. Keeps all keys without an expiry.
+    VolatileTtl,
+}
+
+impl Policy {
+    /// All policies.
+    pub const ALL: [Self; 3] = [Self::NoEviction, Self::AllKeysLru, Self::VolatileTtl];
+
+    /// Returns the name on the command line and in INFO.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::NoEviction => "noeviction",
+            Self::AllKeysLru => "allkeys-lru",
+            Self::VolatileTtl => "volatile-ttl",
+        }
+    }
+}
+
+/// A limit on the size of all databases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct MemoryLimit {
+    /// Maximum of [`keyspace::used_bytes`].
+    pub max_bytes: u64,
+    /// The keys to remove above this size.
+    pub policy: Policy,
+}
+
+/// The keys to remove because of the memory limit.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Eviction {
+    /// The engine key of a head or of an expiry entry, for each key. In the second case, the key stays if its expiry has changed meanwhile.
+    pub victims: Vec<Bytes>,
+    /// True if the data remains too large, and the policy allows no further removal. This is the new value of [`crate::Context::is_full`].
+    pub is_full: bool,
+}
+
+impl Eviction {
+    /// Appends the removal of the keys to `batch`. Returns the number of keys that still existed.
+    ///
+    /// # Errors
+    /// Reading failed, or a value has an unknown format.
+    pub fn apply(&self, reader: &dyn Reader, batch: &mut Batch) -> Result<u64> {
+        let mut removed = 0;
+        for victim in &self.victims {
+            if let Some((database, key, head)) = find(reader, victim)? {
+                head.remove(reader, database, &key, batch)?;
+                removed += 1;
+            } else if Database::split(victim).is_some() {
+                batch.delete(victim.clone());
+            }
+        }
+        Ok(removed)
+    }
+}
+
+/// Returns the database, the key and the head that an element of [`Eviction::victims`] stands for.
+fn find(reader: &dyn Reader, victim: &Bytes) -> Result<Option<(Database, Bytes, Head)>> {
+    if let Some((database, key)) = Database::of_value_key(victim) {
+        let head = Head::read(reader, database, key)?;
+        return Ok(head.map(|head| (database, victim.slice_ref(key), head)));
+    }
+    let Some(entry) = ExpiryEntry::decode(victim.clone()) else {
+        return Ok(None);
+    };
+    Ok(entry
+        .head(reader)?
+        .map(|head| (entry.database, entry.key, head)))
+}
+
+/// The state of a server that has a memory limit.
+#[derive(Debug)]
+pub(crate) struct Evictor {
+    limit: MemoryLimit,
+    /// The order in which keys were used; `None` if the policy does not need it.
+    pub(crate) recency: Option<Recency>,
+    /// Size of the changes since the data was last measured, in bytes. The data has not grown by more than this.
+    written: u64,
+    /// Number of bytes that can be written before the data must be measured again; `None` if it must be measured now.
+    room: Option<u64>,
+    is_full: bool,
+}
+
+impl Evictor {
+    pub(crate) fn new(limit: MemoryLimit) -> Self {
+        Self {
+            limit,
+            recency: (limit.policy == Policy::AllKeysLru).then(Recency::default),
+            written: 0,
+            room: None,
+            is_full: false,
+        }
+    }
+
+    pub(crate) fn record(&mut self, ops: &[Op]) {
+        self.written += keyspace::counted_bytes(Usage {
+            keys: ops.len() as u64,
+            bytes: ops.iter().map(keyspace::op_bytes).sum::<usize>() as u64,
+        });
+        if let Some(recency) = &mut self.recency {
+            recency.record(ops);
+        }
+    }
+
+    pub(crate) fn plan(&mut self, reader: &dyn Reader, now: StoreTime) -> Result<Eviction> {
+        if self.room.is_some_and(|room| self.written <= room) {
+            return Ok(Eviction {
+                victims: Vec::new(),
+                is_full: self.is_full,
+            });
+        }
+        let used = keyspace::used_bytes(reader)?;
+        let excess = used.saturating_sub(self.limit.max_bytes);
+        let goal = excess.min(STEP_BYTES + 2 * self.written);
+        let eviction = match &mut self.recency {
+            _ if goal == 0 => Eviction::default(),
+            Some(recency) => choose(reader, recency.oldest_first(reader), goal)?,
+            None if self.limit.policy == Policy::VolatileTtl => {
+                let entries = ExpiryEntry::all(reader, now)?;
+                choose(reader, entries.map(|entry| Ok(entry?.engine_key())), goal)?
+            }
+            None => Eviction {
+                victims: Vec::new(),
+                is_full: true,
+            },
+        };
+        let room = self.limit.max_bytes.saturating_sub(used);
+        self.room = eviction.victims.is_empty().then_some(room);
+        (self.written, self.is_full) = (0, eviction.is_full);
+        Ok(eviction)
+    }
+}
+
+/// Takes the first of `candidates` until their size reaches `goal_bytes`.
+fn choose(
+    reader: &dyn Reader,
+    candidates: impl Iterator<Item = Result<Bytes>>,
+    goal_bytes: u64,
+) -> Result<Eviction> {
+    let (mut victims, mut freed, mut keys_bytes) = (Vec::new(), 0, 0);
+    for victim in candidates {
+        let victim = victim?;
+        freed += match find(reader, &victim)? {
+            Some((_, key, head)) => head.counted_bytes(reader, &key)?,
+            None => keyspace::counted_bytes(Usage {
+                keys: 1,
+                bytes: victim.len() as u64,
+            }),
+        };
+        keys_bytes += victim.len();
+        victims.push(victim);
+        if freed >= goal_bytes || keys_bytes >= MAX_KEYS_BYTES {
+            return Ok(Eviction {
+                victims,
+                is_full: false,
+            });
+        }
+    }
+    Ok(Eviction {
+        victims,
+        is_full: true,
+    })
+}

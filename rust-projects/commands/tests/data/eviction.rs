@@ -1,0 +1,119 @@
+//! The choice of keys by each eviction policy.
+
+use commands::clock::StoreTime;
+use commands::eviction::{MemoryLimit, Policy};
+use storage::{Batch, Engine};
+use wire::Reply;
+
+use crate::support::store::Store;
+use crate::support::words;
+
+/// Sets a limit that allows three of the values that [`run`] writes.
+fn limit(store: &Store, policy: Policy) {
+    store.local.limit_memory(MemoryLimit {
+        max_bytes: 350_000,
+        policy,
+    });
+}
+
+/// Executes commands and evicts keys after each of them. The word `V` stands for a value of 100 kB. Returns the last reply.
+fn run(store: &mut Store, lines: &str) -> Reply {
+    let mut last = Reply::Null;
+    for line in lines.split(", ") {
+        let (reply, changes) = store.run(&words(&line.replace('V', &"v".repeat(100_000))));
+        store.local.record(changes.ops());
+        let eviction = store
+            .local
+            .plan_eviction(&store.data, StoreTime::at(store.now_ms))
+            .unwrap();
+        let mut removals = Batch::new();
+        eviction.apply(&store.data, &mut removals).unwrap();
+        store.data.write(&removals).unwrap();
+        store.local.record(removals.ops());
+        (store.is_full, last) = (eviction.is_full, reply);
+    }
+    last
+}
+
+fn keys(names: &str) -> Reply {
+    Reply::Array(words(names).into_iter().map(Reply::Bulk).collect())
+}
+
+fn is_out_of_memory(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("OOM "))
+}
+
+#[test]
+fn noeviction_refuses_growth_until_a_key_is_deleted() {
+    let store = &mut Store::new();
+    limit(store, Policy::NoEviction);
+    run(store, "MSET a V b V c V d V");
+    for line in [
+        "SET e 1",
+        "APPEND a 1",
+        "INCR n",
+        "COPY a e",
+        "SETBIT a 1 1",
+    ] {
+        assert!(is_out_of_memory(&run(store, line)), "{line}");
+    }
+    assert_eq!(run(store, "EXPIRE b 9"), Reply::Integer(1));
+    assert_eq!(run(store, "DEL a, SET e 1, KEYS *"), keys("b c d e"));
+}
+
+#[test]
+fn lru_evicts_the_key_that_was_unused_for_the_longest_time() {
+    let store = &mut Store::new();
+    limit(store, Policy::AllKeysLru);
+    assert_eq!(
+        run(
+            store,
+            "MSET a V b V c V, GET a, TTL b, SCAN 0, SET d V, KEYS *"
+        ),
+        keys("a c d")
+    );
+    assert_eq!(
+        run(store, "TOUCH c, SELECT 1, SET e V, SELECT 0, KEYS *"),
+        keys("c d")
+    );
+    assert_eq!(
+        run(store, "FLUSHALL, MSET z V y V x V w V, KEYS *"),
+        keys("w x y")
+    );
+}
+
+#[test]
+fn lru_first_evicts_keys_that_are_unused_since_the_start() {
+    let store = &mut Store::new();
+    run(store, "SELECT 2, MSET b V c V d V");
+    limit(store, Policy::AllKeysLru);
+    assert_eq!(run(store, "GET b, SET a V, SET e V, KEYS *"), keys("a b e"));
+    assert_eq!(run(store, "SET f V, KEYS *"), keys("a e f"));
+}
+
+#[test]
+fn volatile_ttl_evicts_only_keys_with_an_expiry() {
+    let store = &mut Store::new();
+    limit(store, Policy::VolatileTtl);
+    run(
+        store,
+        "SELECT 1, SET soon V EX 5, SELECT 0, SET late V EX 9, SET a V",
+    );
+    assert_eq!(run(store, "SET b V, KEYS *"), keys("a b late"));
+    assert!(is_out_of_memory(&run(store, "SET c V, SET d V, SET e V")));
+    assert_eq!(run(store, "KEYS *"), keys("a b c d"));
+}
+
+#[test]
+fn chosen_key_stays_if_it_has_lost_its_expiry() {
+    let store = &mut Store::new();
+    run(store, "MSET a V b V c V, SET d V EX 9");
+    limit(store, Policy::VolatileTtl);
+    let eviction = store
+        .local
+        .plan_eviction(&store.data, StoreTime::at(store.now_ms))
+        .unwrap();
+    assert_eq!(eviction.apply(&store.data, &mut Batch::new()).unwrap(), 1);
+    store.call("PERSIST d");
+    assert_eq!(eviction.apply(&store.data, &mut Batch::new()).unwrap(), 0);
+}

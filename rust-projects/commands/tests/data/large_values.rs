@@ -1,0 +1,91 @@
+//! The cost of a command does not grow with the size of the value or the number of keys.
+
+use commands::{Version, keyspace};
+use storage::{Batch, Engine};
+use wire::Reply;
+
+use crate::support::store::{Metered, Store};
+use crate::support::{stored, words};
+
+const VALUE_BYTES: usize = 2_000_000;
+
+fn with_large_value(version: Version) -> Store {
+    let mut store = Store::new();
+    store.version = version;
+    store.run(&["SET", "k", &"x".repeat(VALUE_BYTES), "EX", "100"]);
+    store.version = Version::LATEST;
+    store
+}
+
+/// Returns the numbers of bytes that a command reads and writes.
+fn cost(store: &Store, line: &str) -> (u64, usize) {
+    let reader = Metered::new(&store.data);
+    let (reply, changes) = store.decide(&reader, &words(line));
+    assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+    (
+        reader.read().bytes,
+        changes.ops().iter().map(keyspace::op_bytes).sum(),
+    )
+}
+
+#[test]
+fn commands_about_a_large_key_do_not_touch_its_value() {
+    let store = with_large_value(Version::LATEST);
+    for line in
+        "EXPIRE k 5,PERSIST k,STRLEN k,EXISTS k,TTL k,DEL k,RENAME k j,SET k 1,SCAN 0".split(',')
+    {
+        let (read, written) = cost(&store, line);
+        assert!(read < 100 && written < 1000, "{line}: {read} {written}");
+    }
+    assert!(cost(&store, "GETEX k EX 5").1 < 1000);
+}
+
+#[test]
+fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
+    let store = with_large_value(Version::LATEST);
+    for line in
+        "APPEND k y,SETRANGE k 99999 y,SETRANGE k 500000000 y,SETBIT k 0 1,GETRANGE k 99999 100000"
+            .split(',')
+    {
+        let (read, written) = cost(&store, line);
+        assert!(
+            read < 140_000 && written < 70_000,
+            "{line}: {read} {written}"
+        );
+    }
+}
+
+#[test]
+fn first_change_moves_a_value_of_version_0_1_to_chunks() {
+    for change in ["EXPIRE k 5", "SETRANGE k 7 x"] {
+        let mut store = with_large_value(Version::V0_1);
+        store.call(change);
+        assert!(cost(&store, change).1 < 10_000, "{change}");
+        assert!(store.call("GET k") == Reply::bulk("x".repeat(VALUE_BYTES)));
+    }
+}
+
+#[test]
+fn lost_chunk_is_an_error_and_not_a_gap() {
+    let mut store = with_large_value(Version::LATEST);
+    let (chunk, _) = stored(&store.data)
+        .into_iter()
+        .find(|(_, value)| value.len() > 1000)
+        .unwrap();
+    store.data.write(Batch::new().delete(chunk)).unwrap();
+    for line in ["GET k", "GETRANGE k 0 9"] {
+        assert!(matches!(store.call(line), Reply::Error(text) if text.contains("is missing")));
+    }
+    assert_eq!(store.call("DEL k"), Reply::Integer(1));
+}
+
+#[test]
+fn plain_set_and_dbsize_read_no_records() {
+    let mut store = with_large_value(Version::LATEST);
+    store.call("SET plain 1");
+    for line in ["SET plain 2", "MSET plain 2 new 3", "DBSIZE"] {
+        let reader = Metered::new(&store.data);
+        store.decide(&reader, &words(line));
+        assert_eq!(reader.read().keys, 0, "{line}");
+    }
+}
