@@ -23,7 +23,7 @@ pub(crate) enum Failure {
     NodeState(PathBuf),
     #[error("cannot get a backup from the server at {addr}: {why}")]
     Server { addr: String, why: String },
-    #[error("{} is in use by a server: pass the server's address with --addr, or stop it", .0.display())]
+    #[error("{} is in use by another process: stop it first, or pass the server's address with --addr", .0.display())]
     NeedsAddr(PathBuf),
     #[error("{0}")]
     Password(#[from] secrets::SecretError),

@@ -216,7 +216,7 @@ fn a_backup_restores_to_the_same_data() {
     fs::create_dir(&restored).unwrap();
     let output = run(&["restore", &backup, &restored, "--json"]);
     assert_code(&output, 0);
-    assert_eq!(json(&output)["files"], 3);
+    assert_eq!(json(&output)["files"], 4);
     let engine = LogEngine::open(Path::new(&restored), options()).unwrap();
     assert_eq!(get(&engine, "greeting").as_deref(), Some("hello"));
     drop(engine);

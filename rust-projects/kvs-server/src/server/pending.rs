@@ -199,6 +199,16 @@ impl ServerInfo for View<'_> {
         self.host.info(sections)
     }
 
+    fn start_backup(&self) -> Reply {
+        // The backup must contain the earlier writes of the pipeline, so submit them first.
+        self.reader();
+        self.host.start_backup()
+    }
+
+    fn last_backup_s(&self) -> u64 {
+        self.host.last_backup_s()
+    }
+
     fn config(&self) -> Vec<(&'static str, String)> {
         self.host.config()
     }
