@@ -156,10 +156,12 @@ impl Replica {
             return Ok(());
         }
         self.scripts.phase = Phase::Draining;
-        if self.machine.applied() != self.core.last() {
-            return Ok(());
-        }
-        let Some(now) = self.entry_time() else {
+        let is_applied = self.machine.applied() == self.core.last();
+        let Some(now) = self.entry_time().filter(|_| is_applied) else {
+            // On a full disk, the log may be applied only after one of the waiting writes has deleted data.
+            if self.refuse_old_scripts() {
+                self.open_log()?;
+            }
             return Ok(());
         };
         if self.machine.version() < Version::V0_2 {
@@ -184,30 +186,38 @@ impl Replica {
         if self.core.last() == result.base {
             self.propose_results(result)?;
         }
-        // Behind slow scripts, do not execute requests whose clients are about to give up.
-        let too_old = self.now.time.saturating_sub(self.settings.give_up / 2);
-        let count = self
-            .scripts
-            .waiting
-            .items
-            .partition_point(|(arrived, ..)| *arrived < too_old);
-        for (attempt, _) in self.scripts.waiting.take(count) {
-            self.refuse_attempts([attempt], Refused::Busy);
-        }
+        self.refuse_old_scripts();
         self.open_log()
     }
 
+    /// Refuses the scripts whose clients will soon give up. Returns true if there were any.
+    fn refuse_old_scripts(&mut self) -> bool {
+        let too_old = self.now.time.saturating_sub(self.settings.give_up / 2);
+        let waiting = &mut self.scripts.waiting;
+        let count = waiting
+            .items
+            .partition_point(|(arrived, ..)| *arrived < too_old);
+        let old = waiting.take(count).into_iter();
+        self.refuse_attempts(old.map(|(attempt, _)| attempt), Refused::Busy);
+        count > 0
+    }
+
     fn propose_results(&mut self, result: JobResult) -> Result<(), MachineError> {
-        let done = self.scripts.waiting.take(result.executed.len());
-        let stamp_ms = result.stamp_ms;
-        let entries =
-            done.into_iter()
-                .zip(result.executed)
-                .filter_map(|((attempt, _), executed)| {
-                    let body = Body::Executed(attempt.origin, executed?);
-                    Some((attempt, Record { stamp_ms, body }.encode()))
-                });
-        let (attempts, entries): (Vec<_>, _) = entries.unzip();
+        let (mut attempts, mut entries) = (Vec::new(), Vec::new());
+        for executed in result.executed {
+            let Some(((attempt, _), executed)) = self.scripts.waiting.take(1).pop().zip(executed)
+            else {
+                continue;
+            };
+            if let Err(why) = self.admit_executed(&executed) {
+                self.refuse_attempts([attempt], why);
+                // The following scripts have seen the refused changes, so they must run again.
+                break;
+            }
+            let (stamp_ms, body) = (result.stamp_ms, Body::Executed(attempt.origin, executed));
+            attempts.push(attempt);
+            entries.push(Record { stamp_ms, body }.encode());
+        }
         if let Err(why) = self.propose(Input::Propose(entries))? {
             self.refuse_attempts(attempts, why);
         }

@@ -7,13 +7,14 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use commands::{Command, Version};
+use commands::{Command, CommandKind, Version};
 use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Time};
 use storage::kvs::Purpose;
 use storage::{Batch, Error, Limits, Op};
 
 use crate::decide::op_bytes;
 use crate::event::PeerMessage;
+use crate::job::Executed;
 use crate::machine::{Effects, MachineError};
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
@@ -218,12 +219,15 @@ impl Replica {
 
     /// Checks that the disks have room for changes that the leader has computed.
     pub(crate) fn admit_changes(&mut self, batch: &Batch) -> Result<(), Refused> {
-        let bytes = batch
-            .ops()
-            .iter()
-            .map(|op| op_bytes(op) + OVERHEAD_BYTES)
-            .sum();
-        self.admit(bytes, |replica| replica.purpose_of_changes(batch))
+        self.admit(batch_bytes(batch), |replica| {
+            replica.purpose_of_changes(batch)
+        })
+    }
+
+    /// Checks that the disks have room for the changes and replies of a script.
+    pub(crate) fn admit_executed(&mut self, executed: &Executed) -> Result<(), Refused> {
+        let bytes = batch_bytes(&executed.batch) + executed.replies.len();
+        self.admit(bytes, |_| purpose_of_executed(executed))
     }
 
     fn purpose_of_changes(&self, batch: &Batch) -> Purpose {
@@ -271,6 +275,7 @@ impl Replica {
         };
         match Record::decode(command).ok()?.body {
             Body::Request(_, request) => Some(purpose_of(&request)),
+            Body::Executed(_, executed) => Some(purpose_of_executed(&executed)),
             Body::Changes(changes) => Some(self.purpose_of_changes(&changes.batch)),
             _ => None,
         }
@@ -341,12 +346,23 @@ fn may_write_much(command: &[Bytes]) -> bool {
     Command::parse(command).is_ok_and(|command| NAMES.contains(&command.name()))
 }
 
+fn batch_bytes(batch: &Batch) -> usize {
+    let sizes = batch.ops().iter().map(|op| op_bytes(op) + OVERHEAD_BYTES);
+    sizes.sum()
+}
+
+fn purpose_of_executed(executed: &Executed) -> Purpose {
+    // The entry also contains replies, which must not use the last part of the reserve.
+    Purpose::of(&executed.batch).min(Purpose::Deletion)
+}
+
+/// Ignores scripts: their purpose is known only after their execution.
 fn purpose_of(request: &Request) -> Purpose {
     let commands = request
         .iter()
         .filter_map(|command| Command::parse(command).ok());
     let purposes = commands
-        .filter(Command::is_write)
+        .filter(|command| command.flow() == CommandKind::Write)
         .map(|command| match command.name() {
             "FLUSHALL" | "FLUSHDB" => Purpose::Essential,
             "DEL" | "DELEX" | "DELIFEQ" | "GETDEL" | "UNLINK" => Purpose::Deletion,

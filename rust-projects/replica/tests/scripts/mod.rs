@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use raft::{NodeId, Refused};
-use replica::{Answer, Client, Event, JobResult, exec_command};
+use replica::{Answer, Client, Event, JobResult, Member, Space, exec_command};
 use scripting::Interpreter;
 use wire::Reply;
 
@@ -169,4 +169,91 @@ fn watch_notices_a_change_that_arrived_in_a_snapshot() {
     assert_eq!((cluster.snapshots, cluster.leader()), (1, to));
     let exec = send_exec(&mut cluster, node, watch);
     assert!(!was_executed(&mut cluster, exec));
+}
+
+#[test]
+fn oldest_watch_is_forgotten_when_watches_need_much_memory() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let oldest = watch(&mut cluster, 1);
+    let large = format!("WATCH {}", "k".repeat(60_000));
+    cluster.writes(1, &[large.as_str(); 600]);
+    let newest = watch(&mut cluster, 1);
+    let execs = [oldest, newest].map(|watch| send_exec(&mut cluster, 1, watch));
+    assert_eq!(
+        execs.map(|exec| was_executed(&mut cluster, exec)),
+        [false, true]
+    );
+}
+
+fn expect_errors(answer: Option<Answer>, text: &str) {
+    let Some(Answer::Replies(replies)) = answer else {
+        panic!("{answer:?}")
+    };
+    let is_expected =
+        |reply: &Reply| matches!(reply, Reply::Error(message) if message.contains(text));
+    assert!(!replies.is_empty() && replies.iter().all(is_expected));
+}
+
+#[test]
+fn scripts_too_large_for_one_log_entry_change_nothing() {
+    let mut cluster = Cluster::new(|_| {});
+    let large = "EVAL return(('a'):rep(12e6)) 0";
+    let commands = [INCREMENT, large, large, large].map(request).concat();
+    cluster.step(cluster.leader(), Event::Write(vec![(1, commands)]));
+    run_jobs(&mut cluster);
+    expect_errors(cluster.answer(1), "would write and return more than");
+    assert_eq!(cluster.read_stale(1, "GET n"), Reply::Null);
+}
+
+#[test]
+fn scripts_and_watch_are_refused_before_the_upgrade() {
+    let mut cluster = Cluster::new(|settings| {
+        settings.member = Some(Member {
+            peer_addr: format!("127.0.0.1:{}", settings.raft.id),
+            client_addr: String::new(),
+            version: "0.1.0".to_owned(),
+            format: replica::FORMAT,
+            incarnation: 1,
+        });
+    });
+    for words in [INCREMENT, "WATCH n", "SET n 1 IFNE 0", "DELEX n"] {
+        let client = cluster.write(cluster.follower(), words);
+        cluster.pass(100);
+        expect_errors(cluster.answer(client), "needs cluster version 0.2");
+    }
+}
+
+#[test]
+fn full_disk_refuses_only_the_scripts_that_add_data() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let delete = "EVAL return(redis.call('del','n','lock')) 0";
+    cluster.write(1, delete);
+    cluster.write(1, "SET lock 1");
+    run_jobs(&mut cluster);
+    let full = Space {
+        reserved: 8000,
+        reserved_for_deletions: 4000,
+        ..Space::default()
+    };
+    cluster.step(1, Event::Space(full));
+    let clients = cluster.writes(1, &[INCREMENT, delete]);
+    run_jobs(&mut cluster);
+    assert_eq!(
+        cluster.answer(clients[0]),
+        Some(Answer::Refused(Refused::DiskFull))
+    );
+    assert_eq!(number(&mut cluster, clients[1]), 1);
+}
+
+#[test]
+fn script_that_cannot_start_does_not_block_writes_forever() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    cluster.hold_disk(1);
+    cluster.write(1, "SET n 1");
+    let last = cluster.servers[&1].core().last().index;
+    let script = cluster.write(1, INCREMENT);
+    cluster.write(1, "FLUSHALL");
+    cluster.pass(3000);
+    assert_eq!(cluster.answer(script), Some(Answer::Refused(Refused::Busy)));
+    assert_eq!(cluster.servers[&1].core().last().index, last + 1);
 }
