@@ -9,7 +9,7 @@ use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use support::place;
-use test_support::{Place, Process, leader, memory_bytes, until};
+use test_support::{Place, Process, SmallDisk, call, connect, leader, memory_bytes, until};
 use wire::Reply;
 
 const VALUE_BYTES: usize = 32 << 10;
@@ -137,4 +137,35 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
         place.ask(away, &["STRLEN", "key-7"]),
         Reply::Integer(1 << 20)
     );
+}
+
+#[test]
+fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
+    let place = place(3, 3);
+    let disks = (1..=3).map(|id| SmallDisk::mount(&place.data_dir(id), 32));
+    let disks = match disks.collect::<Result<Vec<_>, _>>() {
+        Ok(disks) => disks,
+        Err(why) => return eprintln!("SKIPPED: no disk can be mounted: {why}"),
+    };
+    let start = || [1, 2, 3].map(|id| place.start(id));
+    let (mut nodes, value) = (start(), "x".repeat(200_000));
+    for key in 0..30 {
+        place.ask(1, &["SET", &key.to_string(), &value]);
+    }
+    for id in 1..=3 {
+        assert_eq!(place.ask(id, &["DBSIZE"]), Reply::Integer(30));
+    }
+    for (node, disk) in nodes.iter_mut().zip(&disks) {
+        node.kill();
+        disk.fill().unwrap();
+    }
+    let _nodes = start();
+    assert_eq!(place.ask(2, &["GET", "0"]), Reply::bulk(value.clone()));
+    let refused = call(
+        &mut connect(place.port(2)),
+        &["SET", "large", &value.repeat(10)],
+    );
+    assert!(format!("{refused:?}").contains("disk full"), "{refused:?}");
+    assert_eq!(place.ask(3, &["FLUSHALL"]), Reply::OK);
+    assert_eq!(place.ask(1, &["SET", "after", &value.repeat(3)]), Reply::OK);
 }

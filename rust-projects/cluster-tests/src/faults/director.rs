@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use test_support::SmallDisk;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::disk::SmallDisk;
 use super::load::Shared;
 use super::members::Members;
 use super::plan::{Change, Desired, Fault, Kind, Node, NodeState, Step, desired};

@@ -27,7 +27,6 @@
 
 mod bank;
 mod director;
-mod disk;
 mod load;
 mod members;
 mod plan;
@@ -45,11 +44,11 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use tempfile::TempDir;
+use test_support::SmallDisk;
 use tokio::task::JoinHandle;
 
 use self::bank::Bank;
 use self::director::{Director, Programs};
-use self::disk::SmallDisk;
 use self::load::Shared;
 use self::plan::{Kind, plan};
 use self::summary::Summary;
@@ -194,7 +193,9 @@ fn possible(dir: &Path, nodes: usize) -> (Vec<SmallDisk>, Vec<Kind>, Vec<String>
         "network namespaces (TCP proxies cut the links instead)".to_owned(),
         "netem (TCP proxies delay the messages instead)".to_owned(),
     ];
-    let mount = |place| SmallDisk::mount(members::node_dir(dir, place).parent().unwrap_or(dir));
+    // 768 MiB are enough for the log and the data of a node, as long as nothing else is on the disk.
+    let mount =
+        |place| SmallDisk::mount(members::node_dir(dir, place).parent().unwrap_or(dir), 768);
     let disks: Result<_, _> = (1..=nodes).map(mount).collect();
     let disks = disks.unwrap_or_else(|why| {
         kinds.retain(|kind| !matches!(kind, Kind::FullDisk | Kind::AllDisksFull));

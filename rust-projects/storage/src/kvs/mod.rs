@@ -225,8 +225,10 @@ impl LogEngine {
 pub fn is_engine_file(path: &Path) -> bool {
     let stem = path.file_stem().and_then(|stem| stem.to_str());
     segment_id(&path.with_extension("segment")).is_some()
-        || matches!(stem, Some("KEYPROOF" | "LOCK" | reserve::FILE_NAME))
-        || path.ends_with(segment_list::path(Path::new("")))
+        || matches!(
+            stem,
+            Some("KEYPROOF" | "LOCK" | "segments" | reserve::FILE_NAME)
+        )
 }
 
 /// Writes the identity file of a new directory, or checks the existing one.

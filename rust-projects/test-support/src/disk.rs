@@ -7,22 +7,23 @@ use std::process::{Command, Stdio};
 
 use rustix::fs::{FallocateFlags, fallocate, statvfs};
 
-/// Size of the disk. It is large enough for the node's log and data, as long as nothing else is on the disk.
-const SIZE: &str = "768m";
 const FILLER: &str = "filler";
 
 /// A mounted disk. Dropping it unmounts the disk.
 #[derive(Debug)]
-pub(crate) struct SmallDisk {
+pub struct SmallDisk {
     dir: PathBuf,
 }
 
 impl SmallDisk {
-    /// Creates the directory `dir` and mounts a disk there. If this fails, returns the reason.
-    pub(crate) fn mount(dir: &Path) -> Result<Self, String> {
+    /// Creates the directory `dir` and mounts a disk of `mib` MiB there.
+    ///
+    /// # Errors
+    /// The reason why no disk can be mounted.
+    pub fn mount(dir: &Path, mib: u32) -> Result<Self, String> {
         std::fs::create_dir_all(dir).map_err(|error| error.to_string())?;
         let output = Command::new("mount")
-            .args(["-t", "tmpfs", "-o", &format!("size={SIZE}"), "tmpfs"])
+            .args(["-t", "tmpfs", "-o", &format!("size={mib}m"), "tmpfs"])
             .arg(dir)
             .stdin(Stdio::null())
             .output()
@@ -40,7 +41,10 @@ impl SmallDisk {
     }
 
     /// Fills the disk completely.
-    pub(crate) fn fill(&self) -> io::Result<()> {
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn fill(&self) -> io::Result<()> {
         let file = File::create(self.filler())?;
         let mut length = 0;
         loop {
@@ -59,7 +63,10 @@ impl SmallDisk {
     }
 
     /// Frees the space again.
-    pub(crate) fn free(&self) -> io::Result<()> {
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn free(&self) -> io::Result<()> {
         match std::fs::remove_file(self.filler()) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
@@ -71,7 +78,7 @@ impl Drop for SmallDisk {
     fn drop(&mut self) {
         let unmounted = Command::new("umount").arg(&self.dir).status();
         if !unmounted.is_ok_and(|status| status.success()) {
-            eprintln!("faults: cannot unmount {}", self.dir.display());
+            eprintln!("cannot unmount {}", self.dir.display());
         }
     }
 }
@@ -84,7 +91,7 @@ mod tests {
     #[test]
     fn full_test_disk_rejects_writes_until_space_is_freed() {
         let dir = tempfile::tempdir().unwrap();
-        let disk = match SmallDisk::mount(&dir.path().join("disk")) {
+        let disk = match SmallDisk::mount(&dir.path().join("disk"), 1) {
             Ok(disk) => disk,
             Err(why) => {
                 eprintln!("SKIPPED: no disk can be mounted: {why}");
