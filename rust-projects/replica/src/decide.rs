@@ -146,7 +146,7 @@ pub(crate) fn read(
 }
 
 /// Returns the size of all values in a reply, in bytes.
-pub(crate) fn reply_bytes(reply: &Reply) -> usize {
+fn reply_bytes(reply: &Reply) -> usize {
     match reply {
         Reply::Bulk(value) => value.len(),
         Reply::Array(items) => items.iter().map(reply_bytes).sum(),
@@ -208,6 +208,8 @@ pub(crate) fn apply(
         let reply = decided?;
         let written_with_this = written + changes.ops().iter().map(op_bytes).sum::<usize>();
         let replied_with_this = match command.is_write() {
+            // A script can return large replies of every type.
+            true if moment.scripts.is_some() => replied + reply.memory_bytes(),
             true => replied + reply_bytes(&reply),
             false => replied,
         };

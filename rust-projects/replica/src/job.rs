@@ -10,7 +10,7 @@ use raft::{Index, LogId};
 use storage::{Batch, Reader};
 use wire::{Protocol, Reply};
 
-use crate::decide::{self, Bounds, Moment, op_bytes, reply_bytes};
+use crate::decide::{self, Bounds, Moment, op_bytes};
 use crate::machine::{Machine, MachineError, MachineMetadata};
 use crate::record::{Request, RequestId};
 use crate::watches::{self, KnownWatches};
@@ -136,7 +136,12 @@ fn execute(
     work: &mut usize,
 ) -> Result<(Batch, Bytes), Reply> {
     let mut batch = Batch::new();
-    let run = || decide::apply(request, reader, moment, Bounds::default(), true, &mut batch);
+    // This only limits the memory. The check below refuses the request as a whole.
+    let bounds = Bounds {
+        written: 2 * MAX_ENTRY_BYTES,
+        ..Bounds::default()
+    };
+    let run = || decide::apply(request, reader, moment, bounds, true, &mut batch);
     // The leader waits for the job's result, so even a panic in the interpreter must give one.
     let mut decided = catch_unwind(AssertUnwindSafe(run))
         .map_err(|_| {
@@ -154,7 +159,7 @@ fn execute(
         .sum();
     *work += decided.read_bytes + written;
     let fits = |bytes: usize| written + bytes <= MAX_ENTRY_BYTES;
-    match fits(reply_bytes(&replies)).then(|| encode(&replies)) {
+    match fits(replies.memory_bytes()).then(|| encode(&replies)) {
         Some(encoded) if fits(encoded.len()) => {
             *work += encoded.len();
             Ok((batch, encoded))

@@ -21,7 +21,7 @@ use crate::{Clock, Failure, Result, convert, json, pattern};
 /// The name of every script in error messages, as in Redis.
 const SCRIPT_NAME: &str = "@user_script";
 /// Number of Lua instructions between two checks of the time. It is small, because one instruction can copy or compare megabytes.
-const CHECK_INSTRUCTIONS: u32 = 32;
+const CHECK_INSTRUCTIONS: u32 = 4;
 /// Memory for compiled scripts and garbage above which the state is not used for another script.
 const MAX_KEPT_BYTES: usize = 8 << 20;
 /// Number of calls on the stack that are searched for the script's line.

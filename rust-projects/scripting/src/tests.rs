@@ -115,7 +115,7 @@ fn script_cannot_evade_the_time_limit() {
 #[test]
 fn scripts_of_one_request_share_the_time_limit() {
     let store = Store::new(fast_clock);
-    let code = "for i = 1, 20000 do end return 1";
+    let code = "for i = 1, 2500 do end return 1";
     assert_eq!([store.eval(code), store.eval(code)], [":1", ":1"]);
     assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
 }

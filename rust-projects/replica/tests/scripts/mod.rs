@@ -197,7 +197,7 @@ fn expect_errors(answer: Option<Answer>, text: &str) {
 #[test]
 fn scripts_too_large_for_one_log_entry_change_nothing() {
     let mut cluster = Cluster::new(|_| {});
-    let large = "EVAL return(('a'):rep(12e6)) 0";
+    let large = "EVAL return{map={('a'):rep(12e6)}} 0";
     let commands = [INCREMENT, large, large, large].map(request).concat();
     cluster.step(cluster.leader(), Event::Write(vec![(1, commands)]));
     run_jobs(&mut cluster);
