@@ -278,6 +278,20 @@ async fn tikv_clients_do_not_get_around_the_password() {
     ask().await.unwrap();
 }
 
+#[tokio::test]
+async fn refusal_over_http2_keeps_no_body_in_memory() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    place.ask(1, &["PING"]);
+    let request = hyper::Request::get("/livez").header("origin", "null");
+    let request = request.body(tonic::body::Body::empty()).unwrap();
+    let response = tower::ServiceExt::oneshot(stranger(&place), request)
+        .await
+        .unwrap();
+    assert_eq!(response.status(), 403);
+    assert!(hyper::body::Body::is_end_stream(response.body()));
+}
+
 #[test]
 fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
     let place = place(2, 1);

@@ -136,7 +136,11 @@ impl Gate {
         let header = |name: &str| request.headers().get(name).map(HeaderValue::as_bytes);
         let is_unprotected = is_local(from.ip()) && !self.authenticator.credentials.are_there();
         if resp_server::is_from_web_page(header, is_unprotected) {
-            return Some((StatusCode::FORBIDDEN, resp_server::WEB_PAGE_REFUSAL).into_response());
+            return Some(match request.version() {
+                // An HTTP/2 client could leave thousands of bodies unread, and the memory budget does not count refusals.
+                Version::HTTP_2 => StatusCode::FORBIDDEN.into_response(),
+                _ => (StatusCode::FORBIDDEN, resp_server::WEB_PAGE_REFUSAL).into_response(),
+            });
         }
         // The path of a gRPC method is `/package.Service/Method`. The path of a page contains no dot.
         let path = request.uri().path();
