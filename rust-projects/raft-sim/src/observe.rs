@@ -30,13 +30,13 @@ impl Cluster {
         latest.map(|(id, _)| id)
     }
 
-    /// Returns the number of messages that server `from` has sent to server `to`.
+    /// Returns the number of messages that server `from` has sent to server `to`. Messages about clocks do not count, because they are not part of Raft.
     #[must_use]
     pub fn sent(&self, from: NodeId, to: NodeId) -> u64 {
         self.sent.get(&(from, to)).copied().unwrap_or(0)
     }
 
-    /// Returns the number of messages that all servers have sent.
+    /// Returns the number of messages that all servers have sent, except for messages about clocks.
     #[must_use]
     pub fn sent_by_all(&self) -> u64 {
         self.sent.values().sum()
