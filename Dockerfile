@@ -1,7 +1,7 @@
 # kvs-server in a container. Build it, then run it with a volume for the data and a file with the password:
 #   docker build -t kvs-server .
 #   docker run -p 127.0.0.1:4000:4000 -v kvs-data:/data -v "$PWD/password:/run/password:ro" kvs-server
-# The password file must belong to user 1000 and be accessible to no other user (chmod 600).
+# The password file must be mounted read-only, and user 1000 must be able to read it.
 FROM rust:1.95.0-bookworm AS build
 WORKDIR /source
 COPY . .

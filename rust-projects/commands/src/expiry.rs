@@ -106,7 +106,7 @@ fn change(
 /// Returns the remaining lifetime of a key if `base` is `Now`, or its expiry time if `base` is `Epoch`; -2 if there is no key, -1 if the key does not
 /// expire.
 fn tell(key: &[u8], context: &Context<'_>, unit: TimeUnit, base: Base) -> Outcome {
-    let Some(value) = context.get(key)? else {
+    let Some(value) = context.look_up(key)? else {
         return Ok(Reply::Integer(-2));
     };
     let Some(at) = value.expires_at_ms else {

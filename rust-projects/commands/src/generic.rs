@@ -40,7 +40,7 @@ pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> O
 pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut present = 0;
     for key in &args[1..] {
-        present += i64::from(context.has(key)?);
+        present += i64::from(context.look_up(key)?.is_some());
     }
     Ok(Reply::Integer(present))
 }
@@ -56,7 +56,7 @@ pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 
 /// `TYPE key`: returns `string`, or `none` if there is no key.
 pub(crate) fn type_of(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let name = match context.get(&args[1])? {
+    let name = match context.look_up(&args[1])? {
         Some(_) => "string",
         None => "none",
     };

@@ -40,6 +40,7 @@ mod inspect;
 mod items;
 pub mod keyspace;
 mod local;
+pub mod lookups;
 mod number;
 mod options;
 mod overlay;

@@ -397,7 +397,7 @@ impl Context<'_> {
     /// Returns the same as [`Context::get`], and marks the key as recently used.
     pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Head>> {
         Ok(self
-            .get(key)?
+            .look_up(key)?
             .inspect(|_| self.local.note_read(self.database, key)))
     }
 

@@ -1,4 +1,4 @@
-//! Metrics and health of running nodes.
+//! Metrics and health of running nodes, and the commands for operators.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
@@ -7,7 +7,10 @@ mod support;
 use std::collections::BTreeMap;
 
 use support::place;
-use test_support::{Place, Process, ask, call, connect, http_get, leader, until};
+use test_support::{
+    Place, Process, ask, call, client_commands, connect, http_get, leader, monitoring,
+    private_file, until,
+};
 use wire::Reply;
 
 /// Three nodes, and the ports for their metrics.
@@ -248,4 +251,70 @@ fn public_metrics_address_must_be_allowed_explicitly() {
     // `--metrics-public` is refused without `--metrics-addr`.
     let mut node = place.start_with(1, &["--metrics-public".to_owned()]);
     assert_eq!(node.wait().unwrap().code(), Some(2));
+}
+
+#[test]
+fn client_reply_suppresses_only_the_chosen_replies() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    client_commands::check_reply_modes(place.port(1));
+}
+
+#[test]
+fn listed_connection_can_be_killed() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    client_commands::check_list_and_kill(place.port(1));
+}
+
+#[test]
+fn slowlog_keeps_the_latest_slow_commands() {
+    let place = place(1, 1);
+    let _node = place.found_with(1, &["--slowlog-ms=0".into()]);
+    client_commands::check_slowlog(place.port(1));
+}
+
+#[test]
+fn monitor_shows_commands_without_passwords() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    client_commands::check_monitor(place.port(1));
+}
+
+#[test]
+fn redis_exporter_reads_the_statistics() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    monitoring::check_redis_exporter(place.port(1));
+}
+
+#[test]
+fn wrong_passwords_are_counted_and_logged() {
+    let place = place(1, 1);
+    let file = place.path().join("password");
+    private_file(&file, "s3cret");
+    let _node = place.found_with(1, &[format!("--password-file={}", file.display())]);
+    let log = || std::fs::read_to_string(place.log(1)).unwrap();
+    client_commands::check_wrong_passwords(place.port(1), log);
+}
+
+#[test]
+fn sigterm_is_logged() {
+    let place = place(1, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["PING"]);
+    node.terminate().unwrap();
+    place.logs(1, "received SIGTERM");
+}
+
+#[test]
+fn metrics_of_the_dashboard_and_the_alerts_exist() {
+    let place = place(2, 1);
+    let addr = place.peer_addr(2);
+    let _node = place.found_with(1, &[format!("--metrics-addr={addr}")]);
+    let page = until("the node works", || {
+        let (_, page) = http_get(&addr, "/metrics").ok()?;
+        page.contains("\nkvs_up 1\n").then_some(page)
+    });
+    monitoring::check_metrics_page("kvs-node", &page);
 }

@@ -283,10 +283,10 @@ mod tests {
 
     const MIB: usize = 1 << 20;
 
-    /// Returns a list with a budget of 10 MiB, and its connections 0 to 3. Connection 0 has not authenticated.
-    fn four_clients() -> (Arc<Clients>, [Arc<Client>; 4]) {
+    /// Returns a list with this budget, and its connections 0 to 3. Connection 0 has not authenticated.
+    fn four_clients(budget_mib: u32) -> (Arc<Clients>, [Arc<Client>; 4]) {
         let mut config = Config::default();
-        config.options.max_client_memory_mib = 10;
+        config.options.max_client_memory_mib = budget_mib;
         let clients = Arc::new(Clients::new(config, Arc::default()));
         let all = [0, 1, 2, 3].map(|id| {
             let peer = SocketAddr::from(([127, 0, 0, 1], 1));
@@ -310,8 +310,20 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn monitor_that_does_not_read_is_closed() {
+        for (budget_mib, lines) in [(10, 11), (1024, 33)] {
+            let (clients, all) = four_clients(budget_mib);
+            for _ in 0..lines {
+                assert!(closing(&clients).is_empty());
+                all[1].add_monitor_line(&vec![0; MIB]);
+            }
+            assert_eq!(closing(&clients), [1]);
+        }
+    }
+
+    #[tokio::test]
     async fn only_the_connection_that_uses_most_memory_is_closed() {
-        let (clients, all) = four_clients();
+        let (clients, all) = four_clients(10);
         all[1].set_memory(Memory::Requests, 4 * MIB);
         all[2].set_memory(Memory::Replies, 3 * MIB);
         all[2].set_memory(Memory::Session, 3 * MIB);
@@ -326,7 +338,7 @@ mod tests {
 
     #[tokio::test]
     async fn connections_without_the_password_are_closed_first() {
-        let (clients, all) = four_clients();
+        let (clients, all) = four_clients(10);
         all[1].set_memory(Memory::Requests, 10 * MIB);
         all[0].set_memory(Memory::Requests, MIB);
         assert_eq!(closing(&clients), [0]);
@@ -334,7 +346,7 @@ mod tests {
 
     #[tokio::test]
     async fn reply_to_a_closed_connection_uses_no_memory_budget() {
-        let (clients, all) = four_clients();
+        let (clients, all) = four_clients(10);
         clients.remove(&all[1]);
         all[1].set_memory(Memory::Replies, 20 * MIB);
         assert!(!all[2].is_budget_exceeded());

@@ -429,6 +429,31 @@ async fn timeout(after: Option<Duration>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Clients, Config};
+
+    #[test]
+    fn wrong_passwords_delay_other_connections_of_the_address() {
+        let config = Config {
+            password: secrets::Secret::new(b"right"),
+            ..Config::default()
+        };
+        let clients = Arc::new(Clients::new(config, Arc::default()));
+        let client = |port: u16| {
+            let addr = ([127, 0, 0, 1], port).into();
+            Arc::new(Client::new(port.into(), addr, addr, Arc::clone(&clients)))
+        };
+        for port in 1..=5 {
+            assert!(!client(port).check_password(b"default", b"wrong"));
+        }
+        for login in ["auth right", "HELLO 3 AUTH default right"] {
+            let mut requests = Requests::new(client(6));
+            requests
+                .input
+                .extend(format!("PING\n{login}\nPING\n").bytes());
+            assert!(requests.take().is_some());
+            assert_eq!([requests.take(), requests.take()], [None, None], "{login}");
+        }
+    }
 
     #[test]
     fn read_buffer_grows_and_shrinks_with_the_received_data() {

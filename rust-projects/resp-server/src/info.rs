@@ -4,6 +4,7 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering::Relaxed;
 
 use commands::keyspace::{KeyCount, Summary};
+use commands::lookups;
 
 use crate::process::Usage;
 use crate::{Clients, slowlog};
@@ -147,6 +148,8 @@ impl Clients {
         ] {
             info.set("Stats", name, value.load(Relaxed));
         }
+        info.set("Stats", "keyspace_hits", lookups::hits());
+        info.set("Stats", "keyspace_misses", lookups::misses());
         // For clients, `master` means that the server accepts writes. Every node of a cluster does.
         info.set("Replication", "role", "master");
         for (name, calls, took) in stats.commands.used() {

@@ -81,7 +81,7 @@ impl Client {
         std::mem::take(&mut unsent)
     }
 
-    fn add_monitor_line(&self, line: &[u8]) {
+    pub(crate) fn add_monitor_line(&self, line: &[u8]) {
         if self.is_closing() {
             return;
         }

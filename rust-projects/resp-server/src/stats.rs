@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use commands::CommandId;
+use commands::{CommandId, lookups};
 
 use crate::process::Usage;
 use crate::prometheus::{Counter, Page};
@@ -50,6 +50,8 @@ impl Stats {
             counter "kvs_auth_failures_total" "Wrong passwords from Redis clients." = self.auth_failures.load(Relaxed);
             counter "kvs_client_received_bytes_total" "Bytes received from Redis clients." = self.bytes_in.load(Relaxed);
             counter "kvs_client_sent_bytes_total" "Bytes sent to Redis clients." = self.bytes_out.load(Relaxed);
+            counter "kvs_keyspace_hits_total" "Keys that reading commands found." = lookups::hits();
+            counter "kvs_keyspace_misses_total" "Keys that reading commands did not find." = lookups::misses();
             counter "kvs_slow_commands_total" "Commands that took at least --slowlog-ms." = self.slow_commands.load(Relaxed);
         }
         let mut commands = page.counter("kvs_commands_total", "Redis commands, by name.");

@@ -1,6 +1,6 @@
 //! Secrets in files: passwords, tokens and private keys.
 //!
-//! A file that other users can open is refused; its mode is checked on the same file handle that is read. A new file is
+//! A file that other users can open is refused, unless it is mounted read-only, as Docker and Kubernetes do with secrets. A new file is
 //! accessible only to its owner from the start, and never replaces an existing one. Comparing a [`Secret`] takes the
 //! same time for every wrong guess, whatever its length, and a secret is never printed.
 //!
@@ -12,6 +12,7 @@ use std::io::{self, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
+use rustix::fs::{StatVfsMountFlags, fstatvfs};
 use subtle::ConstantTimeEq;
 
 /// Maximum length of a secret in bytes. A comparison always covers this number of bytes, so that its time does not
@@ -58,7 +59,7 @@ pub enum SecretError {
     },
 }
 
-/// Reads the file `path`, which must be accessible to its owner only.
+/// Reads the file `path`, which must be accessible to its owner only, or be mounted read-only.
 ///
 /// # Errors
 /// [`SecretError::Read`]; [`SecretError::Exposed`]; [`SecretError::TooLong`] over 1 MiB.
@@ -69,7 +70,11 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
     };
     let file = File::open(path).map_err(read_error)?;
     let metadata = file.metadata().map_err(read_error)?;
-    if metadata.permissions().mode() & 0o077 != 0 {
+    if is_exposed(
+        metadata.permissions().mode(),
+        is_mounted_read_only(&file),
+        is_in_private_directory(path),
+    ) {
         return Err(SecretError::Exposed(path.to_owned()));
     }
     // Reserve enough for the whole file: a growing vector would leave copies of the secret in memory.
@@ -82,6 +87,28 @@ pub fn read_private(path: &Path) -> Result<Vec<u8>, SecretError> {
         });
     }
     Ok(bytes)
+}
+
+/// Returns true if a file with this `mode` must be refused. In a container, the program often cannot own its secrets or change their mode.
+fn is_exposed(mode: u32, is_mounted_read_only: bool, is_in_private_directory: bool) -> bool {
+    let is_private = mode & 0o077 == 0;
+    let is_mounted_secret = is_mounted_read_only && mode & 0o022 == 0;
+    let is_hidden = is_in_private_directory && mode & 0o222 == 0;
+    !(is_private || is_mounted_secret || is_hidden)
+}
+
+fn is_mounted_read_only(file: &File) -> bool {
+    fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
+}
+
+/// Returns true if only its owner can enter one of the directories above the file. Follows symbolic links.
+fn is_in_private_directory(path: &Path) -> bool {
+    let is_private = |dir: &Path| {
+        dir.metadata()
+            .is_ok_and(|found| found.permissions().mode() & 0o011 == 0)
+    };
+    path.canonicalize()
+        .is_ok_and(|path| path.ancestors().skip(1).any(is_private))
 }
 
 /// Writes and syncs a new file that only its owner can access. Leaves no file if that fails.
@@ -127,7 +154,7 @@ pub struct Secret {
 }
 
 impl Secret {
-    /// Reads the first line of `path`, which must be accessible to its owner only.
+    /// Reads the first line of `path`, which must be accessible to its owner only, or be mounted read-only.
     ///
     /// # Errors
     /// [`SecretError`].
@@ -189,6 +216,24 @@ mod tests {
         fs::write(file.path(), text).unwrap();
         fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).unwrap();
         file
+    }
+
+    #[test]
+    fn readable_secret_is_accepted_on_a_read_only_mount() {
+        for mode in [0o444, 0o440, 0o644] {
+            assert!(!is_exposed(mode, true, false));
+            assert!(is_exposed(mode, false, false));
+        }
+        assert!(is_exposed(0o666, true, true));
+    }
+
+    #[test]
+    fn read_only_secret_is_accepted_in_a_private_directory() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o700)).unwrap();
+        let path = dir.path().join("password");
+        file("s3cret", 0o444).persist(&path).unwrap();
+        assert!(Secret::read(&path).unwrap().matches(b"s3cret"));
     }
 
     #[test]

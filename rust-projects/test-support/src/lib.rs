@@ -1,9 +1,11 @@
 //! Helpers for tests and benchmarks: builds programs of the workspace, starts them as processes, sends them requests, and checks scenarios.
 
 mod client;
+pub mod client_commands;
 mod client_memory;
 mod clock;
 mod console;
+pub mod monitoring;
 mod nodes;
 mod ports;
 mod process;

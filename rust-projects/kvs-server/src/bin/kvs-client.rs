@@ -1,16 +1,20 @@
 //! The command-line client `kvs-client`. `docs/kvs-server.md` describes how to use it.
 
-use std::io::{self, BufWriter, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::process::ExitCode;
 
-use kvs_server::client::{self, Args, Failure};
+use kvs_server::client::{self, Args, Escaping, Failure};
 
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;
 
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
-    let mut out = BufWriter::new(io::stdout().lock());
+    let stdout = BufWriter::new(io::stdout().lock());
+    let mut out: Box<dyn Write> = match io::stdout().is_terminal() {
+        true => Box::new(Escaping(stdout)),
+        false => Box::new(stdout),
+    };
     let done = client::run(args, &mut out).and_then(|()| out.flush().map_err(Failure::Output));
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -27,7 +31,8 @@ fn main() -> ExitCode {
             ExitCode::from(MISUSE)
         }
         Err(error) => {
-            eprintln!("kvs-client: {error}");
+            // The message may contain text from the server. If it cannot be printed, the exit code still reports the failure.
+            let _ = writeln!(Escaping(io::stderr()), "kvs-client: {error}");
             ExitCode::FAILURE
         }
     }

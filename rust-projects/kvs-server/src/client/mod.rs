@@ -1,6 +1,7 @@
 //! The client: single commands, scans, import and export of pairs, over one blocking connection.
 
 mod args;
+mod terminal;
 mod transfer;
 
 use std::ffi::OsString;
@@ -14,6 +15,7 @@ use secrets::{Secret, SecretError};
 use wire::{Client, Reply};
 
 pub use args::{Action, Args};
+pub use terminal::Escaping;
 
 /// Number of keys requested per SCAN.
 const SCAN_COUNT: &[u8] = b"512";

@@ -13,7 +13,9 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle, Thread};
+use std::time::Instant;
 
+use resp_server::prometheus::Durations;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
 
@@ -36,6 +38,8 @@ pub(crate) struct Committer {
     stopping: AtomicBool,
     /// The thread that commits under [`SyncPolicy::Always`]; `None` under the other policies.
     thread: Option<Thread>,
+    /// Durations of the commits of this thread.
+    pub(crate) sync_durations: Durations,
 }
 
 impl Committer {
@@ -54,6 +58,7 @@ impl Committer {
             requested: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             thread: None,
+            sync_durations: Durations::default(),
             engine,
         };
         if committer.engine.sync_policy() != SyncPolicy::Always {
@@ -167,8 +172,10 @@ impl Committer {
                 }
                 thread::park();
             }
+            let began = Instant::now();
             // Ignore the result: after an error, the engine refuses all further commits at once.
             let _ = self.commit();
+            self.sync_durations.observe(began.elapsed());
         }
     }
 

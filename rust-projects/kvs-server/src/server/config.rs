@@ -74,6 +74,14 @@ pub struct Args {
     #[arg(long, value_name = "SECONDS", default_value_t = 0)]
     pub idle_timeout_s: u64,
 
+    /// Address for metrics and health checks over HTTP: /metrics for Prometheus, /healthz, /livez [default: no metrics]
+    #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
+    pub metrics_addr: Option<SocketAddr>,
+
+    /// Allow a --metrics-addr that other machines can reach; metrics have no password
+    #[arg(long, requires = "metrics_addr")]
+    pub metrics_public: bool,
+
     /// Log level: error, warn, info, debug or trace; or a filter such as `warn,kvs_server=debug`
     #[arg(long, env = "RUST_LOG", value_name = "LEVEL", default_value = "info", value_parser = command_line::log_filter)]
     pub log_level: String,
@@ -102,6 +110,8 @@ fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
 pub struct Config {
     /// Address to listen on.
     pub addr: SocketAddr,
+    /// Address for metrics and health checks; `None` for no metrics.
+    pub metrics_addr: Option<SocketAddr>,
     /// The storage engine; `None` selects the engine of the existing data.
     pub engine: Option<EngineKind>,
     /// The data directory.
@@ -133,6 +143,11 @@ pub enum ConfigError {
         /// The address that other machines can reach.
         addr: SocketAddr,
     },
+    /// Other machines can reach the address for metrics, but `--metrics-public` is missing.
+    #[error(
+        "--metrics-addr {0} can be reached from other machines, and metrics have no password: use a loopback address, or add --metrics-public"
+    )]
+    MetricsNotLoopback(SocketAddr),
     /// No data directory was given, and the current directory contains data: earlier versions stored it there by default.
     #[error(
         "this directory contains data of kvs-server: pass `--data-dir .` to serve it, or `--data-dir {DEFAULT_DATA_DIR}` to start an empty store"
@@ -154,10 +169,17 @@ impl Config {
             .as_deref()
             .map(Secret::read)
             .transpose()?;
-        if password.is_none() && !args.addr.ip().to_canonical().is_loopback() {
+        if password.is_none() && !is_loopback(args.addr) {
             return Err(ConfigError::OpenToTheWorld { addr: args.addr });
         }
+        if let Some(addr) = args.metrics_addr
+            && !is_loopback(addr)
+            && !args.metrics_public
+        {
+            return Err(ConfigError::MetricsNotLoopback(addr));
+        }
         Ok(Self {
+            metrics_addr: args.metrics_addr,
             addr: args.addr,
             engine: args.engine,
             data_dir: match &args.data_dir {
@@ -205,6 +227,10 @@ impl Config {
     }
 }
 
+pub(super) fn is_loopback(addr: SocketAddr) -> bool {
+    addr.ip().to_canonical().is_loopback()
+}
+
 /// Returns the default data directory. Refuses it if the directory `current` itself contains data.
 fn default_data_dir(current: &Path) -> Result<PathBuf, ConfigError> {
     let has_data = matches!(Identity::read(&RealFs, current), Ok(Some(_)));
@@ -236,6 +262,13 @@ mod tests {
     fn config(flags: &[&str]) -> Result<Config, ConfigError> {
         let args = Args::try_parse_from([&["kvs-server"], flags].concat()).unwrap();
         Config::new(&args)
+    }
+
+    #[test]
+    fn public_metrics_address_must_be_allowed_explicitly() {
+        let error = config(&["--metrics-addr=0.0.0.0:0"]).unwrap_err();
+        assert!(error.to_string().contains("--metrics-public"), "{error}");
+        config(&["--metrics-addr=0.0.0.0:0", "--metrics-public"]).unwrap();
     }
 
     #[test]

@@ -27,6 +27,11 @@ pub(crate) struct ServerHost {
 }
 
 impl ServerHost {
+    /// Returns false if the server refuses all writes because the disk has failed.
+    pub(crate) fn is_writable(&self) -> bool {
+        !self.committer.has_failed() && self.engine.poisoned().is_none()
+    }
+
     fn persistence(&self, info: &mut Info<'_>) {
         let mut set = |name, value: String| info.set("Persistence", name, value);
         set("sync", sync_name(self.config.sync).to_owned());
@@ -40,10 +45,7 @@ impl ServerHost {
         set("rdb_last_save_time", backup.saved_at_s.to_string());
         set("applied_seq", self.engine.applied().to_string());
         set("acknowledged_seq", self.engine.acknowledged().to_string());
-        set(
-            "writable",
-            u8::from(!self.committer.has_failed()).to_string(),
-        );
+        set("writable", u8::from(self.is_writable()).to_string());
         if let Some(cause) = self.engine.poisoned() {
             set("poisoned", cause);
         }

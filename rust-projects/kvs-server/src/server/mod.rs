@@ -10,6 +10,7 @@ mod config;
 mod decider;
 mod handler;
 mod host;
+mod http;
 mod open;
 mod pending;
 #[cfg(test)]
@@ -61,8 +62,10 @@ pub enum ServerError {
     #[error(transparent)]
     Data(#[from] commands::Error),
     /// The server can't listen on the address.
-    #[error("cannot listen on {addr}: {source}; choose another address with --addr")]
+    #[error("cannot listen on {addr}: {source}; choose another address with {option}")]
     Listen {
+        /// The option that sets the address.
+        option: &'static str,
         /// The address on which the server can't listen.
         addr: SocketAddr,
         /// The error of the operating system.
@@ -92,7 +95,9 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     storage::file::RealFs.wait_until_unlocked(&config.data_dir);
     // Bind first, so that an address that is already in use is reported before the data directory is changed. Clients are accepted once the data is
     // open.
-    let socket = bind(config.addr)?;
+    let socket = bind(config.addr, "--addr")?;
+    let metrics = config.metrics_addr.map(|addr| bind(addr, "--metrics-addr"));
+    let metrics = metrics.transpose()?;
     let opened = open::open(config.engine, &config.data_dir, config.sync)?;
     let engine = Arc::clone(&opened.engine);
     if config.clients.data_limit().is_some() && engine.kind() != storage::EngineKind::Kvs {
@@ -102,7 +107,7 @@ pub fn run(config: Config) -> Result<(), ServerError> {
     let served = runtime(config.threads)
         .map_err(ServerError::Start)
         .and_then(|runtime| {
-            let served = runtime.block_on(serve(socket, config, opened, &committer));
+            let served = runtime.block_on(serve(socket, metrics, config, opened, &committer));
             // End the tasks that did not finish in time. None of them uses the engine any more.
             runtime.shutdown_timeout(TASKS_TIMEOUT);
             served
@@ -142,13 +147,23 @@ fn runtime(threads: usize) -> io::Result<Runtime> {
 
 async fn serve(
     socket: TcpSocket,
+    metrics: Option<TcpSocket>,
     config: Config,
     opened: open::OpenEngine,
     committer: &Arc<Committer>,
 ) -> Result<(), ServerError> {
     let stop = resp_server::stop_signal().map_err(ServerError::Start)?;
-    let (listener, addr) = listen(socket, config.addr)?;
+    let (listener, addr) = listen(socket, config.addr, "--addr")?;
     let shared = share(config, opened, committer, addr)?;
+    if let Some((socket, addr)) = metrics.zip(shared.host.config.metrics_addr) {
+        let (listener, addr) = listen(socket, addr, "--metrics-addr")?;
+        tracing::info!("serving metrics at http://{addr}/metrics");
+        tokio::spawn(http::serve(
+            listener,
+            config::is_loopback(addr),
+            Arc::clone(&shared),
+        ));
+    }
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         %addr,
@@ -181,18 +196,30 @@ fn ready_ok(socket: TcpStream) -> Ready<io::Result<TcpStream>> {
 }
 
 /// Binds `addr`. Clients can't connect before [`listen`].
-fn bind(addr: SocketAddr) -> Result<TcpSocket, ServerError> {
-    resp_server::bind(addr).map_err(|source| ServerError::Listen { addr, source })
+fn bind(addr: SocketAddr, option: &'static str) -> Result<TcpSocket, ServerError> {
+    resp_server::bind(addr).map_err(|source| ServerError::Listen {
+        option,
+        addr,
+        source,
+    })
 }
 
 /// Accepts connections from now on. Returns the listener and its address, which contains the port chosen by the system.
-fn listen(socket: TcpSocket, addr: SocketAddr) -> Result<(TcpListener, SocketAddr), ServerError> {
+fn listen(
+    socket: TcpSocket,
+    addr: SocketAddr,
+    option: &'static str,
+) -> Result<(TcpListener, SocketAddr), ServerError> {
     let listening = || {
         let listener = socket.listen(BACKLOG)?;
         let addr = listener.local_addr()?;
         Ok((listener, addr))
     };
-    listening().map_err(|source| ServerError::Listen { addr, source })
+    listening().map_err(|source| ServerError::Listen {
+        option,
+        addr,
+        source,
+    })
 }
 
 fn share(

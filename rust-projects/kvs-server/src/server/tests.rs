@@ -63,7 +63,7 @@ impl TestServer {
             let runtime = runtime(1).unwrap();
             runtime.block_on(async {
                 let any = "127.0.0.1:0".parse().unwrap();
-                let (listener, addr) = listen(bind(any).unwrap(), any).unwrap();
+                let (listener, addr) = listen(bind(any, "--addr").unwrap(), any, "--addr").unwrap();
                 let shared = share(config, opened, &committer, addr).unwrap();
                 tokio::spawn(Arc::clone(&committer).relay());
                 tokio::spawn(async move {

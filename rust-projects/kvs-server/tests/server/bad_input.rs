@@ -50,7 +50,11 @@ fn malformed_frames_get_an_error_and_end_the_connection() {
 #[test]
 fn commands_in_an_http_request_are_not_executed() {
     let (server, _dir) = Server::in_memory(&[]);
-    for head in ["POST / HTTP/1.1", "GET / HTTP/1.1\r\nHost: localhost"] {
+    for head in [
+        "POST / HTTP/1.1",
+        "SET /k HTTP/1.1\r\nHost: localhost",
+        "GET / HTTP/1.1\r\nHost: localhost",
+    ] {
         let mut raw = server.raw();
         raw.send(format!("{head}\r\nAccept: */*\r\n\r\nSET k stolen\r\n").as_bytes());
         let answer = raw.until_closed();
@@ -60,7 +64,7 @@ fn commands_in_an_http_request_are_not_executed() {
         );
     }
     let mut raw = server.raw();
-    raw.ask(b"EXISTS k\r\n", b":0\r\n");
+    raw.ask(b"EXISTS k /k\r\n", b":0\r\n");
     until("the warning", || {
         server
             .log()

@@ -5,7 +5,7 @@ use std::io::Write;
 use std::process::{Command, Stdio};
 
 use redis::Commands;
-use test_support::{stderr, stdout};
+use test_support::{is_installed, skip, stderr, stdout};
 
 use crate::harness::{CLIENT, Server, client};
 
@@ -167,4 +167,24 @@ fn pairs_larger_than_socket_buffers_can_be_exported() {
         assert!(output.status.success(), "{}", stderr(&output));
         assert_eq!(stdout(&output).lines().count(), PAIRS);
     }
+}
+
+#[test]
+fn control_characters_are_escaped_only_for_a_terminal() {
+    let (server, _dir) = Server::in_memory(&[]);
+    let value = b"\x1b[2J\xc2\x9b\xff caf\xc3\xa9";
+    let () = server.connect().set("k", &value[..]).unwrap();
+    assert_eq!(
+        client(&server, &["get", "k"]).stdout.trim_ascii_end(),
+        value
+    );
+    if !is_installed("script") {
+        return skip("script, which provides a terminal, is not installed");
+    }
+    let command = format!("'{CLIENT}' get k --addr {}", server.addr);
+    let output = Command::new("script")
+        .args(["-qec", &command, "/dev/null"])
+        .output()
+        .unwrap();
+    assert_eq!(stdout(&output).trim_end(), r"\u001b[2J\u009b\xff café");
 }

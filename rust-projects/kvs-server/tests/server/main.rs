@@ -9,6 +9,7 @@ mod command_line;
 mod data_set;
 mod durability;
 mod harness;
+mod monitoring;
 mod programs;
 mod session;
 mod tour;

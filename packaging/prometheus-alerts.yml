@@ -1,0 +1,131 @@
+# Alert rules for Prometheus. docs/monitoring.md explains how to use them.
+groups:
+  - name: Both servers
+    rules:
+      - alert: KeyproofUnreachable
+        expr: up{job="keyproof"} == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "Prometheus cannot reach {{ $labels.instance }}. Check the process and the network."
+      - alert: KeyproofNotWorking
+        expr: kvs_up == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} runs, but does not work. Check its log and its disk."
+      - alert: KeyproofClockWrong
+        expr: abs(kvs_clock_skew_seconds) > 1
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is wrong by more than a second. Check the time synchronization (NTP)."
+      - alert: KeyproofConnectionsRejected
+        expr: increase(kvs_connections_rejected_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} refuses clients because too many are connected. Find them with CLIENT LIST."
+      - alert: KeyproofClientsEvicted
+        expr: increase(kvs_clients_evicted_total[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} closes connections that use too much memory. Check the client in its log, or raise --max-client-memory-mib."
+      - alert: KeyproofWrongPasswords
+        expr: increase(kvs_auth_failures_total[5m]) > 20
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients send wrong passwords to {{ $labels.instance }}. Its log shows their addresses."
+  - name: Only kvs-server
+    rules:
+      - alert: KeyproofSlowDisk
+        expr: histogram_quantile(0.99, rate(kvs_sync_duration_seconds_bucket[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One of 100 disk syncs on {{ $labels.instance }} takes more than 50 ms. Use a faster disk."
+      - alert: KeyproofCompactionFails
+        expr: kvs_storage_maintenance_failing == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Compaction fails on {{ $labels.instance }}, so its disk fills up. INFO persistence shows the reason."
+  - name: Only kvs-node
+    rules:
+      - alert: KeyproofNoLeader
+        expr: max without (instance) (kvs_raft_leader_id) == 0
+        for: 30s
+        labels: { severity: critical }
+        annotations:
+          summary: "The cluster accepts no writes. Check whether more than half of the nodes are running."
+      - alert: KeyproofLeaderChanges
+        expr: increase(kvs_leader_changes_total[10m]) > 3
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader changes too often. Check disks, load and network, or raise --election-timeout-ms on all nodes."
+      - alert: KeyproofPeerUnreachable
+        expr: kvs_raft_peer_last_contact_seconds > 10
+        labels: { severity: warning }
+        annotations:
+          summary: "The leader receives no messages from node {{ $labels.peer }}. Check this node and the network."
+      - alert: KeyproofPeerLags
+        expr: kvs_raft_peer_lag_entries > 10000
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Node {{ $labels.peer }} receives log entries too slowly. Check its disk and its network."
+      - alert: KeyproofApplyLags
+        expr: kvs_raft_commit_index - kvs_raft_applied_index > 1000
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} applies log entries too slowly. Check its disk."
+      - alert: KeyproofSlowRaftLog
+        expr: histogram_quantile(0.99, rate(kvs_raft_log_sync_duration_seconds_bucket[5m])) > 0.05
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "One of 100 syncs of the Raft log on {{ $labels.instance }} takes more than 50 ms. Use a faster disk."
+      - alert: KeyproofRepeatedSnapshots
+        expr: increase(kvs_snapshots_installed_total[1h]) >= 2
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} falls behind the leader again and again. Use a faster machine, or raise --segment-mib on all nodes."
+      - alert: KeyproofWrongTokens
+        expr: increase(kvs_token_failures_total[5m]) > 20
+        labels: { severity: warning }
+        annotations:
+          summary: "Nodes or operators connect to {{ $labels.instance }} with a wrong token. Check its log."
+      - alert: KeyproofBusy
+        expr: rate(kvs_requests_total{outcome="busy"}[1m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients send more requests than {{ $labels.instance }} can handle. Reduce the load, or use faster disks."
+      - alert: KeyproofUnknownOutcomes
+        expr: rate(kvs_requests_total{outcome="unknown"}[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Clients of {{ $labels.instance }} do not know whether their writes took effect. Check whether the leader has changed."
+      - alert: KeyproofTikvErrors
+        expr: rate(kvs_requests_total{outcome="failed"}[5m]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "TiKV clients receive errors from {{ $labels.instance }}. Read the log of the application."
+      - alert: KeyproofWriteConflicts
+        expr: sum by (instance) (rate(kvs_write_conflicts_total[5m])) > 0.1 * sum by (instance) (rate(kvs_requests_total{kind="prewrite"}[5m]))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Many transactions write the same keys. Make them shorter, or use pessimistic transactions."
+      - alert: KeyproofDeadlocks
+        expr: rate(kvs_deadlocks_total[1m]) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "Transactions wait for each other. Change the application so that it always locks keys in the same order."
+      - alert: KeyproofOldSafePoint
+        expr: time() - kvs_safe_point_timestamp_seconds > 86400 and increase(kvs_tso_timestamps_total[1d]) > 0
+        for: 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "Old versions of values fill the disk. Check that a TiKV client runs garbage collection."

@@ -1,0 +1,96 @@
+//! Checks with the tools of Prometheus, which both servers must pass. Each function panics if its check fails.
+
+use std::fs;
+use std::process::{Command, Stdio};
+
+use crate::{Process, ask, free_addrs, http_get, is_installed, root, skip, stderr, until};
+
+/// The name of redis_exporter in Debian.
+const EXPORTER: &str = "prometheus-redis-exporter";
+
+/// Checks the values that redis_exporter reads from a new server on this port.
+pub fn check_redis_exporter(port: u16) {
+    if !is_installed(EXPORTER) {
+        return skip(&format!("{EXPORTER} is not installed"));
+    }
+    ask(port, &["MSET", "a", "1", "b", "2"]);
+    ask(port, &["EXPIRE", "a", "1000"]);
+    ask(port, &["MGET", "a", "b", "missing"]);
+    let [addr, _] = free_addrs(1)[0];
+    let mut command = Command::new(EXPORTER);
+    command
+        .arg(format!("--redis.addr=127.0.0.1:{port}"))
+        .arg(format!("--web.listen-address={addr}"))
+        .arg("--export-client-list")
+        .stderr(Stdio::null());
+    let _exporter = Process::start(command).expect("the exporter is installed");
+    let (_, page) = until("the exporter answers", || http_get(addr, "/metrics").ok());
+    for start in [
+        "redis_up 1\n",
+        "redis_exporter_last_scrape_error{err=\"\"} 0\n",
+        "redis_db_keys{db=\"db0\"} 2\n",
+        "redis_db_keys_expiring{db=\"db0\"} 1\n",
+        "redis_db_keys{db=\"db15\"} 0\n",
+        "redis_keyspace_hits_total 2\n",
+        "redis_keyspace_misses_total 1\n",
+        "redis_evicted_keys_total 0\n",
+        "redis_commands_total{cmd=\"mget\"} ",
+        "redis_config_maxclients ",
+        "redis_connected_client",
+        "redis_cpu_user_seconds_total ",
+        "redis_memory_used_peak_bytes ",
+        "redis_slowlog_length ",
+    ] {
+        assert!(
+            page.contains(&format!("\n{start}")),
+            "{start} is not in {page}"
+        );
+    }
+    assert!(
+        page.contains("name=\"redis_exporter\""),
+        "the list of clients is not in {page}"
+    );
+}
+
+/// Checks that the `page` of `program` has every metric that the dashboard and the alert rules use for it, and that promtool accepts the page.
+pub fn check_metrics_page(program: &str, page: &str) {
+    for file in ["grafana-dashboard.json", "prometheus-alerts.yml"] {
+        let text = fs::read_to_string(root().join("packaging").join(file)).expect(file);
+        // Each file has a part for both servers, and then the parts "Only kvs-server" and "Only kvs-node".
+        let parts: Vec<_> = text.split("Only ").collect();
+        assert_eq!(parts.len(), 3, "{file}");
+        let own = parts
+            .iter()
+            .find(|part| part.starts_with(program))
+            .expect(file);
+        let used = [parts[0], own].concat();
+        let words = used.split(|character: char| !character.is_alphanumeric() && character != '_');
+        for name in words.filter(|word| word.starts_with("kvs_")) {
+            let declaration = match name.strip_suffix("_bucket") {
+                Some(name) => format!("# TYPE {name} histogram"),
+                None => format!("# TYPE {name} "),
+            };
+            assert!(
+                page.contains(&declaration),
+                "{file} uses {name}, but {program} does not have it"
+            );
+        }
+    }
+    promtool(&["check", "metrics"], page);
+}
+
+/// Runs promtool with `input` as its standard input, and checks that it succeeds.
+pub fn promtool(args: &[&str], input: &str) {
+    if !is_installed("promtool") {
+        return skip("promtool is not installed");
+    }
+    let output = tempfile::NamedTempFile::new().and_then(|file| {
+        fs::write(&file, input)?;
+        Command::new("promtool")
+            .args(args)
+            .stdin(file.reopen()?)
+            .output()
+    });
+    let output = output.expect("promtool is installed");
+    assert!(output.status.success(), "{}", stderr(&output));
+}
