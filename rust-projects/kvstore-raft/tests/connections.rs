@@ -4,7 +4,7 @@
 
 mod support;
 
-use std::io::{Read, Write};
+use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
@@ -90,4 +90,30 @@ fn requests_before_an_invalid_request_are_executed() {
     let end = String::from_utf8_lossy(&replies[replies.len() - 100..]).into_owned();
     assert!(end.contains("x\r\n+OK\r\n-ERR Protocol error"), "{end}");
     assert_eq!(place.ask(1, &["GET", "a"]), Reply::bulk("1"));
+}
+
+#[test]
+fn idle_connections_keep_no_memory_of_earlier_pipelines() {
+    let place = place(1, 1);
+    let mut command = place.command(
+        1,
+        [format!("127.0.0.1:{}", place.port(1)), place.peer_addr(1)],
+    );
+    // Otherwise, the allocator keeps freed memory for each thread.
+    command.env("MALLOC_ARENA_MAX", "1");
+    let node = Process::start(command).unwrap();
+    place.ask(1, &["PING"]);
+    let after_pipeline = |_| {
+        let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
+        client.write_all(&b"a\n".repeat(65_000)).unwrap();
+        assert_eq!(BufReader::new(&client).lines().take(65_000).count(), 65_000);
+        (client, memory_bytes(node.id(), "VmRSS"))
+    };
+    let idle: Vec<_> = (0..12).map(after_pipeline).collect();
+    let mut grown: Vec<_> = idle
+        .windows(2)
+        .map(|pair| pair[1].1.saturating_sub(pair[0].1))
+        .collect();
+    grown.sort_unstable();
+    assert!(grown[grown.len() / 2] < 500_000, "{grown:?}");
 }

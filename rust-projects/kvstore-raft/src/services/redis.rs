@@ -30,6 +30,8 @@ const MAX_GROUP_BYTES: usize = 1 << 20;
 const MAX_PLANNED_BYTES: usize = 4 << 20;
 /// Size of the replies, in bytes, at which they are sent before more requests are executed.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
+/// Number of steps for which an idle connection keeps memory.
+const IDLE_STEPS: usize = 16;
 /// Maximum size of a request in bytes.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// Maximum memory of a transaction. The whole transaction is one log entry, which every node receives in one message and executes without
@@ -157,6 +159,7 @@ impl Handler for ClientHandler {
                 return Next::Again;
             }
         }
+        self.steps.shrink_to(IDLE_STEPS);
         self.report_memory();
         self.next
     }
