@@ -34,6 +34,8 @@ enum ConnectionError {
     Io(#[from] io::Error),
     #[error("no data was sent or received for too long")]
     Idle,
+    #[error("the client sends many requests without the password, and reads no replies")]
+    Unauthenticated,
 }
 
 /// The requests that a client has sent and that the handler has not taken yet.
@@ -304,21 +306,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Sends the collected replies. If the client does not read them, receives its next requests in the meantime.
     async fn send(&mut self) -> Result<(), ConnectionError> {
         let mut sent = 0;
-        while sent < self.output.len() {
-            let (stream, unsent) = (&mut self.stream, &self.output[sent..]);
-            let first_try =
-                poll_fn(|context| Poll::Ready(Pin::new(&mut *stream).poll_write(context, unsent)));
-            let written = match first_try.await {
-                Poll::Ready(written) => written?,
-                Poll::Pending => self.send_and_receive(sent).await?,
-            };
-            if written == 0 {
-                return Err(io::Error::from(io::ErrorKind::WriteZero).into());
-            }
-            sent += written;
+        let (stream, output) = (&mut self.stream, &self.output);
+        match poll_fn(|context| Poll::Ready(poll_send(stream, output, &mut sent, context))).await {
+            Poll::Ready(result) => result?,
+            Poll::Pending => self.send_and_receive(&mut sent).await?,
         }
-        // A TLS stream may still hold bytes that the socket did not accept at once.
-        self.stream.flush().await?;
         count(&self.server.clients.stats.bytes_out, sent);
         self.output.clear();
         if self.output.capacity() > BUSY_BUFFER_BYTES {
@@ -327,19 +319,27 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         Ok(())
     }
 
-    /// Waits until the client accepts replies from position `start` on. Returns the number of bytes sent. Receives the client's next requests in the
+    /// Waits until the client has accepted the replies from position `sent` on. Receives the client's next requests in the
     /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
-    async fn send_and_receive(&mut self, start: usize) -> Result<usize, ConnectionError> {
+    async fn send_and_receive(&mut self, sent: &mut usize) -> Result<(), ConnectionError> {
         let idle_timeout = self.server.clients.config.idle_timeout;
-        let mut may_receive = !self.requests.is_restricted;
+        let mut may_receive = true;
         loop {
+            if self.requests.is_restricted
+                && self.requests.input.len() > Limits::UNAUTHENTICATED.max_request_bytes
+            {
+                return Err(ConnectionError::Unauthenticated);
+            }
             self.report_memory();
             self.client.wait_for_memory().await;
             let (stream, input) = (&mut self.stream, &mut self.requests.input);
-            let unsent = &self.output[start..];
+            let (output, sent_before) = (&self.output, *sent);
             let progress = poll_fn(|context| {
-                if let Poll::Ready(written) = Pin::new(&mut *stream).poll_write(context, unsent) {
-                    return Poll::Ready(written.map(Progress::Sent));
+                if let Poll::Ready(result) = poll_send(stream, output, sent, context) {
+                    return Poll::Ready(result.map(|()| Progress::SentAll));
+                }
+                if *sent > sent_before {
+                    return Poll::Ready(Ok(Progress::SentPart));
                 }
                 if !may_receive {
                     return Poll::Pending;
@@ -353,10 +353,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 () = timeout(idle_timeout) => return Err(ConnectionError::Idle),
             };
             match progress {
-                Progress::Sent(written) => return Ok(written),
+                Progress::SentAll => return Ok(()),
+                // The idle timeout begins again.
+                Progress::SentPart => {}
                 Progress::Received(0) => may_receive = false,
                 Progress::Received(received) => {
-                    count(&self.server.clients.stats.bytes_in, received)
+                    count(&self.server.clients.stats.bytes_in, received);
                 }
             }
         }
@@ -384,7 +386,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
 
 /// The event that ended a wait for the client.
 enum Progress {
-    Sent(usize),
+    SentAll,
+    SentPart,
     /// Number of bytes received; 0 at the end of the stream.
     Received(usize),
 }
@@ -403,6 +406,22 @@ impl ReadSize {
             self.0 = (self.0 / 2).max(IDLE_BUFFER_BYTES);
         }
     }
+}
+
+/// Writes `output` from position `sent` on, and advances `sent`. Then flushes the stream, because TLS keeps bytes that the socket did not accept.
+fn poll_send<S: AsyncWrite + Unpin>(
+    stream: &mut S,
+    output: &[u8],
+    sent: &mut usize,
+    context: &mut Context<'_>,
+) -> Poll<io::Result<()>> {
+    while *sent < output.len() {
+        match ready!(Pin::new(&mut *stream).poll_write(context, &output[*sent..]))? {
+            0 => return Poll::Ready(Err(io::ErrorKind::WriteZero.into())),
+            written => *sent += written,
+        }
+    }
+    Pin::new(stream).poll_flush(context)
 }
 
 /// Appends the result of one read to `buffer`.

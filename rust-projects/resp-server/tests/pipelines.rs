@@ -3,12 +3,13 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 use std::future::{pending, ready};
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::sync::Arc;
 use std::time::Duration;
 
 use resp_server::{Clients, Config, Handler, Next, Requests, Stats, bind, serve};
+use tokio::io::BufWriter;
 use wire::{Protocol, Reply, encode_request};
 
 const VALUE_BYTES: usize = 8 << 20;
@@ -52,9 +53,10 @@ fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, A
                 password: secrets::Secret::new(b"secret").filter(|_| requires_password),
                 ..Config::default()
             };
-            let plain = |socket| ready(Ok(socket));
+            // Like TLS, this stream keeps bytes until it is flushed.
+            let buffered = |socket| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
             let clients = Arc::new(Clients::new(config, counted));
-            serve(listener, clients, plain, |_| Echo, pending()).await;
+            serve(listener, clients, buffered, |_| Echo, pending()).await;
         });
     });
     (receiver.recv().unwrap(), stats)
@@ -137,4 +139,17 @@ fn malformed_input_is_answered_after_earlier_requests() {
         .protocol_errors
         .load(std::sync::atomic::Ordering::Relaxed);
     assert_eq!(errors, 1);
+}
+
+#[test]
+fn long_pipeline_without_the_password_is_closed() {
+    let (addr, _) = start_with(10, true);
+    let mut client = connect(addr);
+    let request = format!("ECHO {}\n", "x".repeat(10_000));
+    let sent = (0..10_000).try_for_each(|_| client.write_all(request.as_bytes()));
+    let error = sent.unwrap_err().kind();
+    assert!(
+        matches!(error, ErrorKind::BrokenPipe | ErrorKind::ConnectionReset),
+        "{error}"
+    );
 }
