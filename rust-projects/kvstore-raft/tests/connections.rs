@@ -14,7 +14,7 @@ use wire::Reply;
 
 #[test]
 fn idle_connections_do_not_stop_a_node() {
-    const OPEN_FILES: usize = 256;
+    const OPEN_FILES: usize = 640;
     let place = place(1, 1);
     let client_addr = format!("127.0.0.1:{}", place.port(1));
     let node = place.command(1, [&client_addr, &place.peer_addr(1)]);
@@ -27,7 +27,7 @@ fn idle_connections_do_not_stop_a_node() {
     let mut node = Process::start(command).unwrap();
     place.ask(1, &["SET", "key", "value"]);
     for addr in [place.peer_addr(1), client_addr] {
-        let idle: Vec<_> = (0..2 * OPEN_FILES)
+        let idle: Vec<_> = (0..OPEN_FILES)
             .map(|index| {
                 let mut stream = TcpStream::connect(&addr).unwrap();
                 let sent = ["", "GET", "GET /livez HTTP/1.1\r\n\r\n"][index % 3];

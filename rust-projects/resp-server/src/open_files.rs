@@ -2,10 +2,11 @@
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Number of files that a server needs besides its connections: segments, snapshots, standard streams, the reactor.
+/// Number of files that a server needs besides its connections: segments, snapshots, standard streams, the reactor. An engine keeps
+/// about 130 segments open, and a node has two engines while it installs a snapshot.
 const OTHER_FILES: u64 = 512;
 /// Lowest limit on open files with which a server starts.
-const MIN_LIMIT: u64 = 256;
+const MIN_LIMIT: u64 = OTHER_FILES + 128;
 
 /// The limit on open files is too low to run a server.
 #[derive(Debug, thiserror::Error)]
@@ -18,7 +19,7 @@ pub struct OpenFileLimitError(u64);
 /// connections that fit, otherwise `None`.
 ///
 /// # Errors
-/// The limit cannot be raised to 256 files.
+/// The limit cannot be raised to 640 files.
 pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFileLimitError> {
     let wanted = connections as u64 + OTHER_FILES;
     let limit = getrlimit(Resource::Nofile);
@@ -36,12 +37,9 @@ pub fn raise_open_file_limit(connections: usize) -> Result<Option<usize>, OpenFi
         },
     );
     let granted = if raised.is_ok() { reachable } else { current };
-    if granted < MIN_LIMIT {
+    if granted < MIN_LIMIT.min(wanted) {
         return Err(OpenFileLimitError(granted));
     }
-    Ok((granted < wanted).then(|| {
-        // If the limit is small, connections get half of it.
-        let fit = granted.saturating_sub(OTHER_FILES).max(granted / 2);
-        usize::try_from(fit).unwrap_or(usize::MAX)
-    }))
+    let fit = usize::try_from(granted - OTHER_FILES).unwrap_or(usize::MAX);
+    Ok((granted < wanted).then_some(fit))
 }
