@@ -187,13 +187,11 @@ pub(crate) fn apply(
             false => continue,
         };
         // The reads of blind writes have no limit, so a refused one must not read the same old value again and again.
-        if command.is_blind() && (refuses_blind || budget.is_exceeded()) {
-            replies.push(match refuses_blind {
-                true => too_large("write", bounds.written),
-                false => too_large("read", budget.max_bytes),
-            });
+        if refuses_blind && command.is_blind() {
+            replies.push(too_large("write", bounds.written));
             continue;
         }
+        budget.charge_scan(&command, batch.len());
         let mut changes = Batch::new();
         let decided = execute(
             &command,
@@ -239,6 +237,7 @@ fn execute(
     budget: &Budget,
     changes: &mut Batch,
 ) -> commands::Result<Reply> {
+    budget.check()?;
     // Servers differ in the old values that a blind write reads, but they must refuse the same commands.
     if command.is_blind() {
         return commands::execute(command, &context, changes);
@@ -251,10 +250,16 @@ fn execute(
         expired: None,
     };
     let reply = commands::execute(command, &Context { reader, ..context }, changes)?;
-    // Gaps in a large value are not read from the engine, but they need memory and time too.
-    budget
-        .read_bytes
-        .fetch_max(before + reply_bytes(&reply), Ordering::Relaxed);
+    // Gaps in a large value are not read from the engine, but they need memory and time too. MGET fails only after it has built the longest reply.
+    if context.version > Version::V0_1 {
+        let built = match (command.name(), &reply) {
+            ("MGET", Reply::Error(_)) => context.max_reply_bytes,
+            _ => reply_bytes(&reply),
+        };
+        budget
+            .read_bytes
+            .fetch_max(before + built, Ordering::Relaxed);
+    }
     Ok(reply)
 }
 
@@ -345,6 +350,19 @@ impl Budget {
             }),
             false => Ok(()),
         }
+    }
+
+    /// Counts the work of a command that scans all keys while `unwritten` changes are in memory. The scan may have to skip each of these changes,
+    /// and [`Metered`] sees only the keys that it returns.
+    fn charge_scan(&self, command: &Command<'_>, unwritten: usize) {
+        let bytes_per_change = match command.name() {
+            "DBSIZE" | "KEYS" | "SCAN" => RECORD_BYTES / 4,
+            // This command scans several times.
+            "RANDOMKEY" => RECORD_BYTES * 4,
+            _ => return,
+        };
+        self.read_bytes
+            .fetch_add(bytes_per_change * unwritten, Ordering::Relaxed);
     }
 
     /// Counts a record of this size as read. Returns an error if the limit is then exceeded.

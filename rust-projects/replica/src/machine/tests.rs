@@ -204,6 +204,20 @@ fn gaps_in_a_large_value_count_as_read() {
     assert_eq!(replies.iter().position(is_refused), Some(2));
 }
 
+#[test]
+fn deleted_keys_that_a_scan_skips_count_as_read() {
+    let commands = [["SET a 1", "DEL a"].repeat(50), ["SCAN 0"].repeat(50)].concat();
+    let replies = apply(&mut upgraded(), &[entry(1, 1, &commands)]);
+    assert!(!is_refused(&replies[100]) && is_refused(&replies[149]));
+}
+
+#[test]
+fn replies_do_not_count_as_read_at_version_0_1() {
+    let entries = [entry(1, 1, &[&format!("ECHO {}", "x".repeat(1000))])];
+    let (_, effects) = machine().apply(&entries, SERVER, BOOT, 1).unwrap();
+    assert_eq!(effects.read_bytes, 0);
+}
+
 /// A restart removes the key from the server's filter, so only the other server reads the old value for SET.
 #[test]
 fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
