@@ -152,7 +152,8 @@ pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
             b"REPLACE" => replaces = true,
             b"DB" => match options.next() {
                 Some(index) => {
-                    destination.database = database(index, context.version).map_err(Stop::Refuse)?
+                    destination.database =
+                        database(index, context.version).map_err(Stop::Refuse)?;
                 }
                 None => return refuse(SYNTAX),
             },

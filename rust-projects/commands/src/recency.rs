@@ -56,7 +56,7 @@ impl Recency {
         for op in ops {
             match op {
                 Op::Put { key, .. } if Database::of_value_key(key).is_some() => {
-                    self.touch(key, false)
+                    self.touch(key, false);
                 }
                 Op::Delete { key } => {
                     if let Some(last) = self.last_use.remove(key) {

@@ -228,7 +228,7 @@ fn server_answers_the_info_and_config_commands_of_clients() {
         assert!(info.contains(part), "no {part} in {info}");
     }
     let keyspace: String = redis::cmd("INFO").arg("keyspace").query(&mut db).unwrap();
-    assert_eq!(keyspace, "# Keyspace\r\ndb0:keys=1\r\n");
+    assert_eq!(keyspace, "# Keyspace\r\ndb0:keys=1,expires=0,avg_ttl=0\r\n");
     let save: Vec<String> = redis::cmd("CONFIG")
         .arg("GET")
         .arg("save")

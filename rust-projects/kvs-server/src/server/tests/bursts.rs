@@ -104,7 +104,7 @@ fn info_includes_earlier_writes_of_the_pipeline() {
     let mut stream = server.send("SET a 1\r\nSET b 2\r\nINFO keyspace\r\n");
     receive(
         &mut stream,
-        "+OK\r\n+OK\r\n$24\r\n# Keyspace\r\ndb0:keys=2\r\n\r\n",
+        "+OK\r\n+OK\r\n$44\r\n# Keyspace\r\ndb0:keys=2,expires=0,avg_ttl=0\r\n\r\n",
     );
 }
 
