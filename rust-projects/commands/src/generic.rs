@@ -40,7 +40,7 @@ pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> O
 pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut present = 0;
     for key in &args[1..] {
-        present += i64::from(context.has(key)?);
+        present += i64::from(context.look_up(key)?.is_some());
     }
     Ok(Reply::Integer(present))
 }
@@ -56,7 +56,7 @@ pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 
 /// `TYPE key`: returns `string`, or `none` if there is no key.
 pub(crate) fn type_of(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let name = match context.get(&args[1])? {
+    let name = match context.look_up(&args[1])? {
         Some(_) => "string",
         None => "none",
     };
@@ -152,7 +152,8 @@ pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
             b"REPLACE" => replaces = true,
             b"DB" => match options.next() {
                 Some(index) => {
-                    destination.database = database(index, context.version).map_err(Stop::Refuse)?
+                    destination.database =
+                        database(index, context.version).map_err(Stop::Refuse)?;
                 }
                 None => return refuse(SYNTAX),
             },
