@@ -36,12 +36,21 @@ pub(crate) struct Spec {
     /// Position of the first key among the arguments, position of the last key, and distance between two keys, as in Redis' COMMAND. A negative
     /// position is counted from the end. All three are 0 if the command has no keys.
     pub(crate) keys: (i8, i8, i8),
+    /// True if the first argument is one of the subcommands in `syntax.txt`.
+    pub(crate) has_subcommands: bool,
     /// The first version that has this command.
     since: Version,
     run: Run,
 }
 
 impl Spec {
+    const fn with_subcommands(self) -> Self {
+        Self {
+            has_subcommands: true,
+            ..self
+        }
+    }
+
     const fn since(self, since: Version) -> Self {
         Self { since, ..self }
     }
@@ -62,6 +71,7 @@ const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Sp
         arity,
         flow: CommandKind::Read,
         keys,
+        has_subcommands: false,
         since: Version::V0_1,
         run,
     }
@@ -88,14 +98,15 @@ const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
     }
 }
 
-/// All commands, sorted by name.
+/// All commands, sorted by name. Each command also needs a line in `syntax.txt`.
 pub(crate) static COMMANDS: &[Spec] = &[
     write("APPEND", 3, ONE_KEY, strings::append),
     connection("AUTH", -2, NO_KEYS),
     connection("BGSAVE", -1, NO_KEYS),
-    connection("CLIENT", -2, NO_KEYS),
-    connection("COMMAND", -1, NO_KEYS),
-    connection("CONFIG", -2, NO_KEYS),
+    connection("CLIENT", -2, NO_KEYS).with_subcommands(),
+    connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
+    connection("COMMAND", -1, NO_KEYS).with_subcommands(),
+    connection("CONFIG", -2, NO_KEYS).with_subcommands(),
     write("COPY", -3, TWO_KEYS, generic::copy).since(Version::V0_2),
     read("DBSIZE", 1, NO_KEYS, generic::dbsize),
     write("DECR", 2, ONE_KEY, counters::decr),
@@ -129,20 +140,26 @@ pub(crate) static COMMANDS: &[Spec] = &[
     connection("INFO", -1, NO_KEYS),
     read("KEYS", 2, NO_KEYS, scan::keys),
     connection("LASTSAVE", 1, NO_KEYS),
-    read("MEMORY", -2, NO_KEYS, inspect::memory).since(Version::V0_2),
+    read("MEMORY", -2, NO_KEYS, inspect::memory)
+        .since(Version::V0_2)
+        .with_subcommands(),
     read("MGET", -2, ALL_KEYS, strings::mget),
     connection("MONITOR", 1, NO_KEYS),
     write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
     write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
     connection("MULTI", 1, NO_KEYS),
-    read("OBJECT", -2, NO_KEYS, inspect::object).since(Version::V0_2),
+    read("OBJECT", -2, NO_KEYS, inspect::object)
+        .since(Version::V0_2)
+        .with_subcommands(),
     write("PERSIST", 2, ONE_KEY, expiry::persist),
     write("PEXPIRE", -3, ONE_KEY, expiry::pexpire),
     write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat),
     read("PEXPIRETIME", 2, ONE_KEY, expiry::pexpiretime),
     read("PING", -1, NO_KEYS, generic::ping),
     write("PSETEX", 4, ONE_KEY, strings::psetex),
+    connection("PSUBSCRIBE", -2, NO_KEYS),
     read("PTTL", 2, ONE_KEY, expiry::pttl),
+    connection("PUNSUBSCRIBE", -1, NO_KEYS),
     connection("QUIT", -1, NO_KEYS),
     read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).since(Version::V0_2),
     connection("READONLY", 1, NO_KEYS),
@@ -150,24 +167,28 @@ pub(crate) static COMMANDS: &[Spec] = &[
     write("RENAME", 3, TWO_KEYS, generic::rename).since(Version::V0_2),
     write("RENAMENX", 3, TWO_KEYS, generic::renamenx).since(Version::V0_2),
     connection("RESET", 1, NO_KEYS),
+    connection("ROLE", 1, NO_KEYS),
     read("SCAN", -2, NO_KEYS, scan::scan),
-    script("SCRIPT", -2),
+    script("SCRIPT", -2).with_subcommands(),
     Spec {
         run: generic::select,
         ..connection("SELECT", 2, NO_KEYS)
     },
+    connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
     write("SET", -3, ONE_KEY, strings::set),
     write("SETBIT", 4, ONE_KEY, strings::setbit).since(Version::V0_2),
     write("SETEX", 4, ONE_KEY, strings::setex),
     write("SETNX", 3, ONE_KEY, strings::setnx),
     write("SETRANGE", 4, ONE_KEY, strings::setrange),
-    connection("SLOWLOG", -2, NO_KEYS),
+    connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
     read("STRLEN", 2, ONE_KEY, strings::strlen),
+    connection("SUBSCRIBE", -2, NO_KEYS),
     read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
     read("TOUCH", -2, ALL_KEYS, generic::touch),
     read("TTL", 2, ONE_KEY, expiry::ttl),
     read("TYPE", 2, ONE_KEY, generic::type_of),
     write("UNLINK", -2, ALL_KEYS, generic::del),
+    connection("UNSUBSCRIBE", -1, NO_KEYS),
     connection("UNWATCH", 1, NO_KEYS),
     connection("WATCH", -2, ALL_KEYS).since(Version::V0_2),
 ];

@@ -119,5 +119,5 @@ pub(crate) fn memory(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Ou
 /// Checks the subcommand and returns its key, or `None` for HELP.
 fn key_of_subcommand(args: &[Bytes]) -> Outcome<Option<&Bytes>> {
     let checked = Command::parse(args).and_then(|command| subcommand::check(&command));
-    checked.map(|()| args.get(2)).map_err(Stop::Refuse)
+    checked.map(|_| args.get(2)).map_err(Stop::Refuse)
 }

@@ -51,6 +51,7 @@ mod scan;
 mod scripts;
 mod session;
 mod strings;
+mod syntax;
 mod version;
 mod watch;
 
@@ -62,7 +63,8 @@ pub use local::LocalState;
 pub use overlay::Overlay;
 pub use scripts::Scripts;
 pub use session::{
-    Admitted, Connections, Decision, ServerInfo, Session, SessionContext, SessionSummary,
+    Admitted, Connections, Decision, Endpoint, ServerInfo, Session, SessionContext, SessionSummary,
+    Topology,
 };
 pub use version::Version;
 pub use watch::{WatchTable, Watches};

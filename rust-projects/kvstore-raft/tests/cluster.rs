@@ -4,9 +4,14 @@
 
 mod support;
 
+use std::net::TcpStream;
+
 use support::place;
-use test_support::{FakeClock, Place, Process, call, connect, info_number, leader, skip};
-use wire::Reply;
+use test_support::{
+    FakeClock, LibraryTests, Place, Process, call, connect, info_number, leader, private_file,
+    skip, until,
+};
+use wire::{Client, Reply};
 
 #[test]
 fn cluster_keeps_all_writes_when_the_leader_dies() {
@@ -168,4 +173,67 @@ fn pipelined_commands_use_the_selected_database() {
         call(&mut client, &["INFO", "keyspace"]),
         Reply::bulk(keyspace)
     );
+}
+
+/// Waits until the reply to CLUSTER NODES fulfils a condition.
+fn wait_for_nodes(client: &mut Client<TcpStream>, is_expected: impl Fn(&str) -> bool) {
+    until("CLUSTER NODES has the expected lines", || {
+        let Reply::Bulk(text) = call(client, &["CLUSTER", "NODES"]) else {
+            return None;
+        };
+        is_expected(&String::from_utf8_lossy(&text)).then_some(())
+    });
+}
+
+fn run_with_failover(tests: Option<LibraryTests>) {
+    let Some(tests) = tests else { return };
+    let place = place(3, 3);
+    let password = place.path().join("password");
+    private_file(&password, "open sesame");
+    let flags = [format!("--password-file={}", password.display())];
+    let mut nodes = [1, 2, 3].map(|id| place.found_with(id, &flags));
+    let mut client = connect(place.port(1));
+    call(&mut client, &["AUTH", "open sesame"]);
+    wait_for_nodes(&mut client, |text| text.matches(" connected").count() == 3);
+    tests.with_failover().run(place.port(1), "open sesame");
+    until("a node was killed", || {
+        nodes.iter_mut().find_map(Process::ended)
+    });
+}
+
+#[test]
+fn python_libraries_work_and_fail_over() {
+    run_with_failover(LibraryTests::python());
+}
+
+#[test]
+fn javascript_libraries_work_and_fail_over() {
+    run_with_failover(LibraryTests::javascript());
+}
+
+#[test]
+fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
+    let place = place(3, 3);
+    let mut nodes =
+        [1, 2, 3].map(|id| place.found_with(id, &[format!("--advertise-addr=kv{id}:7000")]));
+    let mut clients = [1, 2, 3].map(|id| connect(place.port(id)));
+    for client in &mut clients {
+        wait_for_nodes(client, |text| text.lines().count() == 3);
+        call(client, &["SUBSCRIBE", "+switch-master"]);
+    }
+    let dead = leader(place.port(1));
+    nodes[dead - 1].kill();
+    let alive = dead % 3 + 1;
+    let change = format!("keyproof kv{dead} 7000 kv");
+    until("the subscriber gets the message", || {
+        let message = format!("{:?}", clients[alive - 1].receive().unwrap());
+        message.contains(&change).then_some(())
+    });
+    let failed = format!("kv{dead}:7000@0 slave,fail");
+    wait_for_nodes(&mut connect(place.port(alive)), |text| {
+        text.contains(&failed)
+    });
+    let slots = format!("{:?}", place.ask(alive, &["CLUSTER", "SLOTS"]));
+    assert!(slots.contains(&format!("kv{alive}")), "{slots}");
+    assert!(!slots.contains(&format!("kv{dead}")), "{slots}");
 }

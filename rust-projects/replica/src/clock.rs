@@ -27,6 +27,8 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const START_INTERVAL: Duration = Duration::from_millis(50);
 /// Time for which a server uses the wall clock that another server has reported.
 const REPORT_LIFETIME: Duration = Duration::from_secs(3);
+/// Time without a reply after which a server counts as silent.
+const MAX_SILENCE: Duration = Duration::from_secs(5);
 /// Later times are invalid. In milliseconds since 1970, this is in the year 3084.
 const MAX_TIME_MS: u64 = 1 << 45;
 
@@ -63,6 +65,8 @@ pub(crate) struct Clocks {
     steady: Option<SteadyClock>,
     /// For each server: the time of its latest reply, and a clock that continues from the wall clock in this reply.
     reports: BTreeMap<NodeId, (Time, SteadyClock)>,
+    /// For each server: the time of its latest reply, even if the reply came too late for `reports`.
+    last_replies: BTreeMap<NodeId, Time>,
     next_request: Time,
     /// The time since which this leader has waited for a majority of equal wall clocks, to start the steady clock.
     waiting_since: Option<Time>,
@@ -99,6 +103,16 @@ impl Replica {
     pub fn clock_skew_ms(&self) -> Option<i64> {
         let time = self.clocks.steady.and(self.time())?;
         Some(time.skew_ms(self.now.wall_ms))
+    }
+
+    /// Returns the other members that have not reported their clocks for some seconds. These include the learners, because only voters are asked.
+    pub fn silent_members(&self) -> impl Iterator<Item = NodeId> {
+        let members = self.machine.registry().members().map(|(node, _)| node);
+        members.filter(|node| {
+            let last = self.clocks.last_replies.get(node).copied();
+            let silence = self.now.time.saturating_sub(last.unwrap_or_default());
+            *node != self.core.id() && self.clock_deadline().is_some() && silence > MAX_SILENCE
+        })
     }
 
     /// Returns the time for a new log entry.
@@ -144,6 +158,7 @@ impl Replica {
                 wall_ms,
                 steady_ms,
             } => {
+                self.clocks.last_replies.insert(from, now);
                 let round_trip = now.saturating_sub(request.sent);
                 if request.boot != self.boot || round_trip > self.settings.raft.election_timeout {
                     return;

@@ -25,6 +25,10 @@ impl Connections for Clients {
         client.is_some_and(|client| client.check_password(user, password))
     }
 
+    fn local_addr(&self, session: &Session) -> Option<SocketAddr> {
+        Some(self.find(session.id())?.local)
+    }
+
     fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply {
         let Some(own) = self.find(session.id()) else {
             return Reply::error(NO_SUCH_CLIENT);

@@ -181,7 +181,7 @@ pub struct Client {
     id: u64,
     pub(crate) peer: SocketAddr,
     /// The server's address to which the client connected.
-    pub(crate) local: SocketAddr,
+    pub local: SocketAddr,
     /// The [`coarse_time`] at which the client connected.
     pub(crate) connected_at: Duration,
     /// The [`coarse_time`] of the last request, and the state of the session after it.

@@ -252,19 +252,22 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         error.to_reply().encode(Protocol::Resp2, &mut self.output);
     }
 
-    /// Waits for bytes from the client, or for a line of MONITOR. Returns false at the end of the stream, or when the server stops.
+    /// Waits for bytes from the client, or for a message to it. Returns false at the end of the stream, or when the server stops.
     async fn receive(
         &mut self,
         stopped: Pin<&mut impl Future<Output = ()>>,
     ) -> Result<bool, ConnectionError> {
         let idle_timeout = self.server.clients.config.idle_timeout;
         let monitor = &self.client.monitor;
+        let message = self.handler.next_message();
+        let is_subscribed = message.is_some();
         let received = tokio::select! {
             biased;
             received = poll_fn(|context| self.poll_receive(context)) => received?,
             () = stopped => return Ok(false),
             () = monitor.line_added.notified(), if monitor.is_on() => return Ok(true),
-            () = timeout(idle_timeout), if !monitor.is_on() => return Err(ConnectionError::Idle),
+            () = async { if let Some(event) = message { event.await } }, if is_subscribed => return Ok(true),
+            () = timeout(idle_timeout), if !monitor.is_on() && !is_subscribed => return Err(ConnectionError::Idle),
         };
         Ok(received > 0)
     }

@@ -41,7 +41,7 @@ mod web_page;
 use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::str::FromStr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -84,7 +84,16 @@ pub trait Handler: Send + 'static {
         requests: &mut Requests,
         replies: &mut Vec<u8>,
     ) -> impl Future<Output = Next> + Send;
+
+    /// Returns an event if the client waits for messages. After the event, [`Handler::handle`] is called without a request. The idle timeout does
+    /// not apply to such a client.
+    fn next_message(&self) -> Option<Event> {
+        None
+    }
 }
+
+/// A future that completes when a handler has a message for its client.
+pub type Event = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The connection's next action after sending the replies.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -21,7 +21,9 @@ pub(crate) fn to_lua(lua: &Lua, reply: Reply, guard: &Guard) -> Result<Value> {
             Value::String(lua.create_string(text)?)
         }
         Reply::Null | Reply::NullArray => Value::Boolean(false),
-        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) => list(lua, items, guard)?,
+        Reply::Array(items) | Reply::Set(items) | Reply::Push(items) | Reply::Several(items) => {
+            list(lua, items, guard)?
+        }
         Reply::Map(pairs) => list(lua, pairs.into_iter().flat_map(<[_; 2]>::from), guard)?,
     })
 }

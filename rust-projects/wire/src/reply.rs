@@ -49,6 +49,8 @@ pub enum Reply {
     Set(Vec<Reply>),
     /// A message that answers no request; RESP2 sends an array.
     Push(Vec<Reply>),
+    /// Separate replies, one after another. SUBSCRIBE sends one reply for each channel. The parser returns them one by one.
+    Several(Vec<Reply>),
     /// A floating-point number; RESP2 sends its text as a byte string.
     Double(f64),
     /// A truth value; RESP2 sends the integer 1 or 0.
@@ -85,7 +87,7 @@ impl Reply {
             Self::Bulk(bytes) | Self::BigNumber(bytes) | Self::Verbatim { text: bytes, .. } => {
                 bytes.len()
             }
-            Self::Array(items) | Self::Set(items) | Self::Push(items) => {
+            Self::Array(items) | Self::Set(items) | Self::Push(items) | Self::Several(items) => {
                 items.iter().map(Self::memory_bytes).sum()
             }
             Self::Map(pairs) => pairs
@@ -119,6 +121,7 @@ impl Reply {
             (Self::Array(items) | Self::Set(items) | Self::Push(items), _) => {
                 put_items(out, b'*', items, protocol);
             }
+            (Self::Several(items), _) => items.iter().for_each(|item| item.encode(protocol, out)),
             (Self::Map(pairs), _) => put_pairs(out, pairs, protocol),
             (Self::Double(value), Protocol::Resp3) => {
                 out.push(b',');

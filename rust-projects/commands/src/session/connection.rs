@@ -1,15 +1,15 @@
-//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, COMMAND, CONFIG, INFO, MONITOR, SLOWLOG.
+//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, CONFIG, INFO, MONITOR, SLOWLOG.
 
 use bytes::Bytes;
 use wire::{Protocol, Reply};
 
-use super::subcommand;
 use super::{Admitted, ReplyMode, ServerInfo, Session};
-use crate::command::{COMMANDS, Spec, find, one_line, quoted};
+use super::{describe, subcommand};
+use crate::command::{one_line, quoted};
 use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
-use crate::{Command, CommandKind, generic};
+use crate::{Command, generic};
 
 const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
 const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
@@ -17,13 +17,9 @@ const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any pas
 const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
      HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol \
      version at the same time";
-/// Reply to READONLY and READWRITE on a server without replicas.
-const NO_CLUSTER: &str = "ERR This instance has cluster support disabled";
 const DEFAULT_USER: &[u8] = b"default";
 /// Maximum length of a client's name, in bytes; Redis has no limit.
 const MAX_NAME_BYTES: usize = 1024;
-/// Maximum number of names in one COMMAND request. The reply to each name is much longer than the name.
-const MAX_COMMAND_NAMES: usize = 1024;
 /// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
 const MAX_INFO_SECTIONS: usize = 64;
 
@@ -35,6 +31,13 @@ impl Session {
         host: &dyn ServerInfo,
     ) -> Reply {
         let args = command.args;
+        if command.spec.has_subcommands
+            && args
+                .get(1)
+                .is_some_and(|name| name.eq_ignore_ascii_case(b"HELP"))
+        {
+            return subcommand::help(command.name());
+        }
         match command.name() {
             "AUTH" => self.auth(args, host),
             "BGSAVE" => match &args[1..] {
@@ -43,7 +46,11 @@ impl Session {
                 _ => Reply::error(crate::error::SYNTAX),
             },
             "CLIENT" => self.client(args, host),
-            "COMMAND" => command_table(args),
+            "CLUSTER" | "ROLE" | "SENTINEL" => match host.topology(self) {
+                Ok(topology) => topology.execute(command),
+                Err(reply) => reply,
+            },
+            "COMMAND" => describe::execute(args),
             "CONFIG" => config(args, host),
             "HELLO" => self.hello(args, host),
             "INFO" => info(args, host),
@@ -53,7 +60,9 @@ impl Session {
                 Reply::OK
             }
             "MULTI" => self.multi(),
-            "READONLY" | "READWRITE" if !host.is_replicated() => Reply::error(NO_CLUSTER),
+            "PSUBSCRIBE" | "PUNSUBSCRIBE" | "SUBSCRIBE" | "UNSUBSCRIBE" => {
+                self.change_subscriptions(command)
+            }
             name @ ("READONLY" | "READWRITE") => {
                 self.reads_stale = name == "READONLY";
                 Reply::OK
@@ -65,12 +74,10 @@ impl Session {
                 }
                 Err(refusal) => refusal,
             },
-            "SLOWLOG" => match &capitals(&args[1])[..] {
-                "HELP" => subcommand::help("SLOWLOG"),
-                name => host
-                    .connections()
-                    .execute(self, ("SLOWLOG", name), &args[2..]),
-            },
+            "SLOWLOG" => {
+                host.connections()
+                    .execute(self, ("SLOWLOG", &capitals(&args[1])), &args[2..])
+            }
             // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
             "UNWATCH" => Reply::OK,
             // [`Session::admit`] handles all other commands, and never queues them.
@@ -148,12 +155,7 @@ impl Session {
             ("role", Reply::bulk("master")),
             ("modules", Reply::Array(Vec::new())),
         ];
-        Reply::Map(
-            fields
-                .into_iter()
-                .map(|(name, value)| (Reply::bulk(name), value))
-                .collect(),
-        )
+        map(fields)
     }
 
     pub(super) fn reset(&mut self) -> Admitted<'static> {
@@ -170,7 +172,6 @@ impl Session {
     fn client(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
         let (name, rest) = (capitals(&args[1]), &args[2..]);
         match (&name[..], rest) {
-            ("HELP", _) => subcommand::help("CLIENT"),
             ("ID", _) => Reply::Integer(self.id_number()),
             ("GETNAME", _) if self.name.is_empty() => Reply::Null,
             ("GETNAME", _) => Reply::Bulk(self.name.clone()),
@@ -288,7 +289,7 @@ fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
 }
 
 /// Returns `text` as a reply of the RESP3 type "verbatim string".
-fn text(text: String) -> Reply {
+pub(super) fn text(text: String) -> Reply {
     Reply::Verbatim {
         format: *b"txt",
         text: text.into(),
@@ -297,82 +298,31 @@ fn text(text: String) -> Reply {
 
 /// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.
 fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
-    match &capitals(&args[1])[..] {
-        "HELP" => subcommand::help("CONFIG"),
-        "GET" => {
-            let parameters = host.config();
-            let mut is_wanted = vec![false; parameters.len()];
-            for pattern in &args[2..] {
-                let mut pattern = Pattern::new(pattern, Case::Insensitive);
-                for (is_wanted, (name, _)) in is_wanted.iter_mut().zip(&parameters) {
-                    *is_wanted = *is_wanted || pattern.matches(name.as_bytes());
-                }
-            }
-            let wanted = parameters.into_iter().zip(is_wanted);
-            Reply::Map(
-                wanted
-                    .filter(|(_, is_wanted)| *is_wanted)
-                    .map(|((name, value), _)| (Reply::bulk(name), Reply::bulk(value)))
-                    .collect(),
-            )
+    let parameters = host.config();
+    let mut is_wanted = vec![false; parameters.len()];
+    for pattern in &args[2..] {
+        let mut pattern = Pattern::new(pattern, Case::Insensitive);
+        for (is_wanted, (name, _)) in is_wanted.iter_mut().zip(&parameters) {
+            *is_wanted = *is_wanted || pattern.matches(name.as_bytes());
         }
-        _ => subcommand::unknown(&args[1], "CONFIG"),
     }
+    let wanted = parameters.into_iter().zip(is_wanted);
+    Reply::Map(
+        wanted
+            .filter(|(_, is_wanted)| *is_wanted)
+            .map(|((name, value), _)| (Reply::bulk(name), Reply::bulk(value)))
+            .collect(),
+    )
 }
 
-/// `COMMAND [COUNT | LIST | INFO name ... | DOCS name ...]`: describes the commands of this server.
-fn command_table(args: &[Bytes]) -> Reply {
-    let Some(subcommand) = args.get(1) else {
-        return Reply::Array(COMMANDS.iter().map(describe).collect());
-    };
-    let (subcommand_name, names) = (capitals(subcommand), &args[2..]);
-    if names.len() > MAX_COMMAND_NAMES {
-        return Reply::error(format!(
-            "ERR too many names: ask for at most {MAX_COMMAND_NAMES} commands at a time"
-        ));
-    }
-    match &subcommand_name[..] {
-        "HELP" => subcommand::help("COMMAND"),
-        "COUNT" => Reply::Integer(i64::try_from(COMMANDS.len()).unwrap_or(i64::MAX)),
-        "LIST" if names.is_empty() => Reply::Array(COMMANDS.iter().map(small_name).collect()),
-        "LIST" => Reply::error(SYNTAX),
-        "INFO" if names.is_empty() => Reply::Array(COMMANDS.iter().map(describe).collect()),
-        "INFO" => Reply::Array(
-            names
-                .iter()
-                .map(|name| find(name).map_or(Reply::NullArray, describe))
-                .collect(),
-        ),
-        // Return no documentation: redis-cli would only use it to show hints.
-        "DOCS" => Reply::Map(Vec::new()),
-        _ => subcommand::unknown(subcommand, "COMMAND"),
-    }
-}
-
-fn small_name(spec: &Spec) -> Reply {
-    Reply::bulk(spec.name.to_ascii_lowercase())
-}
-
-/// Describes a command in the format of Redis 7: name, arity, flags, keys, and four lists that are empty here.
-fn describe(spec: &Spec) -> Reply {
-    let flag = match spec.flow {
-        CommandKind::Read => "readonly",
-        CommandKind::Write => "write",
-        CommandKind::Connection | CommandKind::Script => "noscript",
-    };
-    let (first, last, step) = spec.keys;
-    let mut entry = vec![
-        small_name(spec),
-        Reply::Integer(spec.arity.into()),
-        Reply::Set(vec![Reply::Simple(flag.into())]),
-        Reply::Integer(first.into()),
-        Reply::Integer(last.into()),
-        Reply::Integer(step.into()),
-    ];
-    // The four empty lists: categories, hints, key specifications and subcommands.
-    entry.extend((0..3).map(|_| Reply::Set(Vec::new())));
-    entry.push(Reply::Array(Vec::new()));
-    Reply::Array(entry)
+/// Returns named fields as a map.
+pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+    let pairs = fields.into_iter();
+    Reply::Map(
+        pairs
+            .map(|(name, value)| (Reply::bulk(name), value))
+            .collect(),
+    )
 }
 
 pub(super) fn capitals(name: &[u8]) -> String {

@@ -23,9 +23,14 @@
 //! ```
 
 mod connection;
+mod describe;
 pub(crate) mod subcommand;
+mod subscriptions;
 mod summary;
+mod topology;
 mod transaction;
+
+use std::net::SocketAddr;
 
 use bytes::Bytes;
 use storage::Batch;
@@ -33,9 +38,11 @@ use wire::{Protocol, Reply};
 
 use crate::watch::Watches;
 use crate::{Command, CommandId, CommandKind, Context, Database, Result, Version, WatchTable};
+use subscriptions::Subscriptions;
 use transaction::Transaction;
 
 pub use summary::SessionSummary;
+pub use topology::{Endpoint, Topology};
 
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]
@@ -77,6 +84,9 @@ pub trait Connections {
     /// Returns true if `password` is the password of `user`, which is `default` unless the client names another user. Must compare in constant time.
     fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool;
 
+    /// Returns the address at which the client has reached this server; `None` if the connection was closed.
+    fn local_addr(&self, session: &Session) -> Option<SocketAddr>;
+
     /// Executes CLIENT INFO, CLIENT LIST, CLIENT KILL or SLOWLOG. `name` is the command and the subcommand in capitals, and `args` follow them.
     fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply;
 }
@@ -93,6 +103,16 @@ pub trait ServerInfo {
 
     /// Returns the text of INFO for `sections`, in lower case; an empty list selects the default sections.
     fn info(&self, sections: &[String]) -> String;
+
+    /// Returns the servers for ROLE, SENTINEL and CLUSTER. By default, this server is the only one.
+    ///
+    /// # Errors
+    /// The reply for the client if the master is unknown.
+    fn topology(&self, session: &Session) -> std::result::Result<Topology, Reply> {
+        let addr = self.connections().local_addr(session);
+        addr.map(Topology::single)
+            .ok_or(Reply::error("ERR the connection was closed"))
+    }
 
     /// Returns the parameters for CONFIG GET, with their values.
     fn config(&self) -> Vec<(&'static str, String)>;
@@ -156,6 +176,7 @@ pub struct Session {
     /// True if the last request gets no reply.
     is_silent: bool,
     is_monitoring: bool,
+    subscriptions: Subscriptions,
     transaction: Option<Transaction>,
     watches: Watches,
     reads_stale: bool,
@@ -176,6 +197,7 @@ impl Session {
             reply_mode: ReplyMode::On,
             is_silent: false,
             is_monitoring: false,
+            subscriptions: Subscriptions::new(),
             transaction: None,
             watches: Watches::default(),
             reads_stale: false,
@@ -247,6 +269,9 @@ impl Session {
             Ok(command) => command,
             Err(reply) => return self.reject(args, reply),
         };
+        if let Some(reply) = self.reply_to_subscriber(&command) {
+            return Admitted::Reply(reply);
+        }
         if let Some(transaction) = &mut self.transaction
             && !transaction::is_immediate(command.name())
         {
@@ -342,6 +367,6 @@ fn is_open(name: &str) -> bool {
 fn changes_replies(command: &Command<'_>) -> bool {
     match command.name() {
         "CLIENT" => command.args[1].eq_ignore_ascii_case(b"REPLY"),
-        name => name == "MONITOR",
+        name => name == "MONITOR" || name.ends_with("SUBSCRIBE"),
     }
 }

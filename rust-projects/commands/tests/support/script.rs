@@ -42,6 +42,10 @@ pub(crate) struct TestHost {
 }
 
 impl Connections for TestHost {
+    fn local_addr(&self, _: &Session) -> Option<std::net::SocketAddr> {
+        Some(([10, 0, 0, 1], 4000).into())
+    }
+
     fn requires_password(&self) -> bool {
         self.password.is_some()
     }
@@ -219,8 +223,9 @@ pub(crate) fn show(reply: &Reply, protocol: Protocol) -> String {
     let mut wire = Vec::new();
     reply.encode(protocol, &mut wire);
     let (mut rest, mut text) = (&wire[..], String::new());
-    show_item(&mut rest, 1, &mut text);
-    assert!(rest.is_empty());
+    while !rest.is_empty() {
+        show_item(&mut rest, 1, &mut text);
+    }
     text
 }
 

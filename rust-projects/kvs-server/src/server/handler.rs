@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::Session;
-use resp_server::{Client, Handler, Memory, Next, Requests, coarse_time};
+use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
 use wire::{Reply, Request};
 
@@ -103,6 +103,13 @@ impl ClientHandler {
 }
 
 impl Handler for ClientHandler {
+    fn next_message(&self) -> Option<Event> {
+        // A single server stays the master, so a subscriber never gets a message.
+        self.session
+            .is_subscribed()
+            .then(|| Box::pin(std::future::pending()) as Event)
+    }
+
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
         // Return before taking the lock if no complete request has arrived.
         let Some(mut request) = requests.take() else {

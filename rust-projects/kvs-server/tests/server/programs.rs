@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use test_support::{session, skip, stderr, stdout};
+use test_support::{LibraryTests, private_file, session, skip, stderr, stdout};
 
 use crate::harness::Server;
 
@@ -72,56 +72,37 @@ fn redis_benchmark_completes() {
     }
 }
 
-const REDIS_PY_SESSION: &str = r#"
-import sys, redis
-for protocol in (2, 3):
-    db = redis.Redis(port=int(sys.argv[1]), protocol=protocol, decode_responses=True)
-    db.flushdb()
-    assert db.set("greeting", "hello") and db.get("greeting") == "hello"
-    assert db.get("nothing") is None
-    assert db.set("greeting", "other", nx=True) is None
-    assert db.incrby("visits", 42) == 42
-    assert db.mset({"a": 1, "b": 2}) and db.mget("a", "c", "b") == ["1", None, "2"]
-    assert db.set("session", "x", ex=100) and 98 <= db.ttl("session") <= 100
-    assert sorted(db.scan_iter(count=2)) == ["a", "b", "greeting", "session", "visits"]
-    with db.pipeline(transaction=True) as pipe:
-        pipe.watch("visits")
-        pipe.multi()
-        pipe.incr("visits")
-        pipe.get("visits")
-        assert pipe.execute() == [43, "43"]
-    with db.pipeline() as pipe:
-        pipe.watch("visits")
-        db.incr("visits")
-        pipe.multi()
-        pipe.incr("visits")
-        try:
-            pipe.execute()
-            raise SystemExit("a disturbed transaction went through")
-        except redis.WatchError:
-            pass
-    try:
-        db.lpush("list", "x")
-        raise SystemExit("an unknown command was accepted")
-    except redis.ResponseError as error:
-        assert "unknown command" in str(error), error
-    assert db.delete("a", "b", "c") == 2
-    assert db.info("server")["engine"] == "kvs"
-print("done")
-"#;
+#[test]
+fn python_and_javascript_libraries_work() {
+    let dir = tempfile::tempdir().unwrap();
+    let password = dir.path().join("password");
+    private_file(&password, "open sesame");
+    let flag = format!("--password-file={}", password.display());
+    for (name, tests) in [
+        ("python", LibraryTests::python()),
+        ("javascript", LibraryTests::javascript()),
+    ] {
+        if let Some(tests) = tests {
+            let server = Server::start(&dir.path().join(name), &[&flag]);
+            tests.run(server.addr.port(), "open sesame");
+        }
+    }
+}
 
 #[test]
-fn redis_py_client_works_with_resp2_and_resp3() {
-    let Some(probe) = run("python3", &["-c", "import redis"]) else {
-        return;
-    };
-    if !probe.status.success() {
-        skip("python3 has no module redis");
-        return;
-    }
+fn redis_cli_shows_the_help_from_the_server() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
     let port = server.addr.port().to_string();
-    let output = run("python3", &["-c", REDIS_PY_SESSION, &port]).unwrap();
-    assert_eq!(stdout(&output), "done\n", "{}", stderr(&output));
+    let Some(output) = run("redis-cli", &["-p", &port, "help", "@string"]) else {
+        return;
+    };
+    let help = stdout(&output);
+    for expected in [
+        "key [IFEQ value|IFNE value]",
+        "key value [key value ...]",
+        "Deletes a key if it has this value.",
+    ] {
+        assert!(help.contains(expected), "no {expected} in {help}");
+    }
 }

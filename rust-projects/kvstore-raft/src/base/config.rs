@@ -28,6 +28,9 @@ pub struct Config {
     /// Address for Redis clients. An address that other machines can reach needs --password-file or --client-tls-ca
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:4000", value_parser = address)]
     pub addr: SocketAddr,
+    /// Address of this node that Sentinel and Cluster clients get, for example behind NAT [default: --addr, with the host of --peer-addr in place of 0.0.0.0]
+    #[arg(long, value_name = "HOST:PORT", value_parser = advertised)]
+    pub advertise_addr: Option<String>,
     /// Address for other nodes and TiKV clients. An address that other machines can reach needs --tls-cert, --tls-key and --tls-ca
     #[arg(long, value_name = "HOST:PORT", default_value = "127.0.0.1:2379", value_parser = address)]
     pub peer_addr: SocketAddr,
@@ -78,6 +81,19 @@ impl Config {
     pub(crate) fn peers(&self) -> BTreeMap<NodeId, String> {
         self.peers.iter().cloned().collect()
     }
+}
+
+/// Checks an address without resolving its host, because only clients may know the name.
+fn advertised(text: &str) -> Result<String, String> {
+    let is_allowed = |c: char| c.is_ascii_alphanumeric() || "-._:[]".contains(c);
+    let is_valid = text.rsplit_once(':').is_some_and(|(host, port)| {
+        (1..=253).contains(&host.len())
+            && host.chars().all(is_allowed)
+            && port.parse().is_ok_and(|port: u16| port > 0)
+    });
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected HOST:PORT, as in kv1.example.com:4000".to_owned())
 }
 
 fn peer(text: &str) -> Result<(NodeId, String), String> {

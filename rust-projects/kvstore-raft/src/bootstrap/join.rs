@@ -103,7 +103,10 @@ async fn check_join_option(
 pub(crate) fn member(config: &Config, identity: &Identity) -> Member {
     Member {
         peer_addr: config.peer_addr.to_string(),
-        client_addr: config.addr.to_string(),
+        client_addr: config
+            .advertise_addr
+            .clone()
+            .unwrap_or_else(|| config.addr.to_string()),
         version: env!("CARGO_PKG_VERSION").to_owned(),
         format: replica::FORMAT,
         incarnation: identity.incarnation,

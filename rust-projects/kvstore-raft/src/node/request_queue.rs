@@ -172,6 +172,8 @@ pub(crate) struct Report {
     /// For each member, the index up to which its log matches the leader's log, and the time since its last message. Only the leader has these
     /// values.
     pub(crate) progress: BTreeMap<NodeId, (Index, Duration)>,
+    /// The members that Redis clients should avoid: learners, and voters that do not answer this node.
+    pub(crate) silent_members: Vec<NodeId>,
     /// Timestamp below which garbage collection may remove old versions; `None` if it cannot be read.
     pub(crate) safe_point: Option<Timestamp>,
 }

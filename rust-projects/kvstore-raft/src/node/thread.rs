@@ -505,6 +505,7 @@ impl Node {
         };
         let safe_points = safe_points::read(self.replica.machine().engine().latest());
         Report {
+            silent_members: self.replica.silent_members().collect(),
             status: self.status(),
             first: core.compacted().index + 1,
             log: self.log.stats(),

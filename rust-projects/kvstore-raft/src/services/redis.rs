@@ -4,16 +4,19 @@
 //! one confirmation of the leader. A read waits for the writes before it, so a client sees its own writes, in order. After
 //! READONLY this node answers reads from its own state, without asking the leader.
 
+mod failover;
+
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commands::{Admitted, Command, Connections, Database, ServerInfo, Session, Version};
+use commands::{Admitted, Command, Connections, Database, ServerInfo, Session, Topology, Version};
 use raft::Refused;
 use replica::{Answer, Request};
 use resp_server::{
-    Client, ClientOptions, Clients, Handler, Memory, Next, REDIS_VERSION, Requests, coarse_time,
+    Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests,
+    coarse_time,
 };
 use tokio::net::TcpListener;
 use wire::{Limits, Protocol, Reply};
@@ -21,7 +24,9 @@ use wire::{Limits, Protocol, Reply};
 use crate::base::access::Guard;
 use crate::base::handshake::handshake;
 use crate::base::metrics::Consistency;
+use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, DataStatus, NodeHandle, Status};
+use failover::Failover;
 
 /// Maximum number of pipelined commands that are executed together.
 const MAX_GROUP_COMMANDS: usize = 256;
@@ -43,6 +48,7 @@ const MAX_WATCHES: usize = 4096;
 /// Accepts and serves Redis clients.
 pub(crate) async fn serve(
     listener: TcpListener,
+    shared: Shared,
     inbox: NodeHandle,
     guard: Guard,
     max_connections: usize,
@@ -63,7 +69,8 @@ pub(crate) async fn serve(
     let stats = Arc::clone(&inbox.metrics().clients);
     let clients = Arc::new(Clients::new(config, stats));
     let all = Arc::clone(&clients);
-    let handler = |client| ClientHandler::new(client, inbox.clone(), Arc::clone(&all));
+    let handler =
+        |client| ClientHandler::new(client, shared.clone(), inbox.clone(), Arc::clone(&all));
     match guard.client_tls {
         None => {
             let plain = |socket| ready(Ok(socket));
@@ -160,19 +167,32 @@ impl Handler for ClientHandler {
             }
         }
         self.steps.shrink_to(IDLE_STEPS);
+        if self.session.is_subscribed()
+            && let Some(messages) = self.host.failover.take_messages(&self.session)
+        {
+            messages.encode(self.session.protocol(), replies);
+        }
         self.report_memory();
         self.next
+    }
+
+    fn next_message(&self) -> Option<Event> {
+        self.session
+            .is_subscribed()
+            .then(|| self.host.failover.leader_change())
     }
 }
 
 impl ClientHandler {
-    fn new(client: Arc<Client>, inbox: NodeHandle, clients: Arc<Clients>) -> Self {
+    fn new(client: Arc<Client>, shared: Shared, inbox: NodeHandle, clients: Arc<Clients>) -> Self {
+        let failover = Failover::new(shared, client.local.ip());
         Self {
             session: Session::new(client.id()),
             client,
             host: NodeHost {
                 clients,
                 status: None,
+                failover,
                 version: Version::V0_1,
             },
             inbox,
@@ -206,6 +226,9 @@ impl ClientHandler {
             }
             if name.is_some_and(|name| name.eq_ignore_ascii_case(b"SELECT")) {
                 self.learn_version().await;
+            }
+            if name.is_some_and(|name| Failover::is_needed_for(name)) && self.is_allowed() {
+                self.host.failover.refresh(&self.inbox, &self.session).await;
             }
             bytes += size(&request.args);
             let admitted = self
@@ -255,11 +278,15 @@ impl ClientHandler {
         selects || self.session.database() != self.database
     }
 
+    /// Returns true if the client has authenticated, or needs no password.
+    fn is_allowed(&self) -> bool {
+        self.session.is_authenticated() || !self.host.requires_password()
+    }
+
     /// Finds out whether the cluster has more than one database. Asks the leader only if the state of this node says no: it may be outdated.
     async fn learn_version(&mut self) {
-        let is_allowed = self.session.is_authenticated() || !self.host.requires_password();
         for kind in [Consistency::StaleRead, self.kind(false)] {
-            if is_allowed && self.host.version == Version::V0_1 {
+            if self.is_allowed() && self.host.version == Version::V0_1 {
                 let answer = self.inbox.ask(vec![select(1)], kind).await;
                 if matches!(answer, Answer::Replies(replies) if replies == [Reply::OK]) {
                     self.host.version = Version::V0_2;
@@ -459,6 +486,7 @@ fn refusal(answer: &Answer) -> Reply {
 
 /// The connections and the status of the node, for commands such as AUTH and INFO.
 struct NodeHost {
+    failover: Failover,
     clients: Arc<Clients>,
     /// Status of the node at the client's last INFO command.
     status: Option<(Status, DataStatus)>,
@@ -500,6 +528,10 @@ impl ServerInfo for NodeHost {
         info.into_text()
     }
 
+    fn topology(&self, _: &Session) -> Result<Topology, Reply> {
+        self.failover.topology.clone()
+    }
+
     fn config(&self) -> Vec<(&'static str, String)> {
         let mut parameters = self.clients.parameters();
         parameters.extend([
@@ -531,6 +563,7 @@ mod tests {
 
     use super::*;
     use crate::base::access::Access;
+    use crate::node::cluster_state::ClusterState;
     use crate::node::request_queue::{Limit, NodeRequest};
 
     #[tokio::test(flavor = "multi_thread")]
@@ -543,7 +576,15 @@ mod tests {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let guard = Access::default().guard(addr, addr).unwrap();
-        tokio::spawn(serve(listener, inbox, guard, 10, ClientOptions::default()));
+        let shared = Shared::new(ClusterState::default());
+        tokio::spawn(serve(
+            listener,
+            shared,
+            inbox,
+            guard,
+            10,
+            ClientOptions::default(),
+        ));
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.

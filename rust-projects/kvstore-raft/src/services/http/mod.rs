@@ -128,6 +128,7 @@ mod tests {
 
     fn report(leader: Option<u64>, silent_ms: u64) -> Report {
         Report {
+            silent_members: Vec::new(),
             status: Status {
                 clock_skew_ms: Some(0),
                 id: 1,

@@ -1,0 +1,56 @@
+//! Runs the tests in the directory `clients`, which use Redis libraries of other languages.
+
+use std::path::Path;
+use std::process::Command;
+
+use crate::{is_installed, skip, stderr, stdout};
+
+/// The tests with the Redis libraries of one language.
+#[derive(Debug)]
+pub struct LibraryTests(Command);
+
+impl LibraryTests {
+    /// Returns the tests for Python. If the libraries are not installed, prints that the test is skipped and returns `None`.
+    pub fn python() -> Option<Self> {
+        let mut tests = Self::find("python3", "libraries.py", "python_modules")?;
+        tests.0.env("PYTHONPATH", "python_modules");
+        Some(tests)
+    }
+
+    /// Returns the tests for JavaScript. If the libraries are not installed, prints that the test is skipped and returns `None`.
+    pub fn javascript() -> Option<Self> {
+        Self::find("node", "libraries.js", "node_modules")
+    }
+
+    fn find(interpreter: &str, script: &str, modules: &str) -> Option<Self> {
+        let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("clients");
+        if !dir.join(modules).exists() || !is_installed(interpreter) {
+            skip(&format!(
+                "the Redis libraries for {interpreter} are not installed: see docs/clients.md"
+            ));
+            return None;
+        }
+        let mut command = Command::new(interpreter);
+        command.arg(script).current_dir(dir);
+        Some(Self(command))
+    }
+
+    /// Makes the last test kill the node that its clients are connected to.
+    #[must_use]
+    pub fn with_failover(mut self) -> Self {
+        self.0.env("KILL_MASTER", "1");
+        self
+    }
+
+    /// Runs the tests against the server on this port.
+    ///
+    /// # Panics
+    /// Panics if a test fails.
+    pub fn run(mut self, port: u16, password: &str) {
+        self.0.env("REDIS_PORT", port.to_string());
+        self.0.env("REDIS_PASSWORD", password);
+        let output = self.0.output().expect("the interpreter is installed");
+        let report = stdout(&output) + &stderr(&output);
+        assert!(output.status.success(), "{report}");
+    }
+}
