@@ -219,3 +219,15 @@ fn deletions_leave_enough_space_to_delete_all_keys() {
     engine.maintain().unwrap();
     assert!(fill() > stored * 9 / 10);
 }
+
+#[test]
+fn refused_writes_do_not_use_up_segment_numbers() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    let put = || engine.put(b"large", &[b'x'; 2 * SEGMENT as usize]);
+    leave(&disk, SEGMENT);
+    put().unwrap_err();
+    disk.set_capacity(None);
+    put().unwrap();
+    assert!(support::segments(&disk)[1].ends_with("0000000002.segment"));
+}

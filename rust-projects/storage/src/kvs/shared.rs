@@ -489,14 +489,14 @@ impl EngineInner {
             // After a restart, the old segment may have no space for its footer yet.
             active.allocate(end)?;
             let id = self.next_segment.fetch_add(1, Ordering::Relaxed);
-            Segment::create_log(
-                files,
-                &self.dir,
-                id,
-                entropy,
-                needed,
-                self.options.segment_bytes,
-            )
+            let capacity = self.options.segment_bytes;
+            let created = Segment::create_log(files, &self.dir, id, entropy, needed, capacity);
+            if matches!(created, Err(Error::DiskFull { .. })) {
+                // Give the number back: clients that repeat a refused write would use up all numbers.
+                let order = Ordering::Relaxed;
+                let _ = self.next_segment.compare_exchange(id + 1, id, order, order);
+            }
+            created
         })?;
         let segment = Arc::new(segment);
         self.segments.insert(&segment);
