@@ -18,7 +18,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
     let json = arguments.json;
     match &arguments.action {
         Action::Verify { path } if path.is_file() => {
-            report::print(&cluster::backup::verify(path)?, json)?
+            report::print(&cluster::backup::verify(path)?, json)?;
         }
         Action::Verify { path: dir } => return verify(dir, json),
         Action::Repair { dir, dry_run } => return repair(dir, *dry_run, json),
@@ -53,7 +53,12 @@ fn backup(
     match copy::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
-            copy::copy(&online::save(dir, addr, password_file)?, to)
+            let saved = online::save(dir, addr, password_file)?;
+            let copied = copy::copy(&saved, to)?;
+            // The server's copy would keep old values on its disk.
+            let _lock = RealFs.lock_dir(&saved)?;
+            std::fs::remove_dir_all(&saved).map_err(Failure::io("remove", &saved))?;
+            Ok(copied)
         }
         copied => copied,
     }

@@ -395,11 +395,12 @@ fn backup_of_a_running_server_copies_only_a_new_bgsave() {
     let saved = Path::new(&data.dir).join("bgsave");
     std::thread::spawn(move || {
         serve_bgsave(&listener, || engine.checkpoint(&saved).unwrap());
-        // A server with another data directory does not change this backup.
+        // A server with another data directory creates no backup here.
         serve_bgsave(&listener, || {});
     });
     let backup = |to| run(&["backup", &data.dir, &data.path(to), "--addr", &addr]);
     assert_code(&backup("monday"), 0);
+    assert!(!data.root.join("data/bgsave").exists());
     let copy = LogEngine::open(&data.root.join("monday"), options()).unwrap();
     assert!(copy.contains(b"latest").unwrap());
     assert!(stderr(&backup("tuesday")).contains("not its data directory"));

@@ -93,9 +93,12 @@ fn memory_bytes(request: &Request) -> usize {
     })
 }
 
-fn needs_leader(request: &Request) -> bool {
+/// Returns whether the leader must execute the request. With little disk space this includes COPY, whose size depends on all earlier writes.
+fn needs_leader(request: &Request, has_little_room: bool) -> bool {
     let is_script = |args: &Vec<Bytes>| {
-        Command::parse(args).is_ok_and(|command| command.flow() == CommandKind::Script)
+        Command::parse(args).is_ok_and(|command| {
+            command.flow() == CommandKind::Script || (has_little_room && command.name() == "COPY")
+        })
     };
     request.iter().any(is_script) || watches::ids(request).is_some()
 }
@@ -113,11 +116,11 @@ impl Replica {
         mut requests: Vec<(Attempt, Request)>,
     ) -> Result<(), MachineError> {
         self.drop_former_term()?;
-        let holds_log = self.scripts.holds_log();
-        for (attempt, request) in
-            requests.extract_if(.., |(_, request)| holds_log || needs_leader(request))
-        {
-            let queue = match needs_leader(&request) {
+        let (holds_log, has_little_room) = (self.scripts.holds_log(), self.has_little_room());
+        for (attempt, request) in requests.extract_if(.., |(_, request)| {
+            holds_log || needs_leader(request, has_little_room)
+        }) {
+            let queue = match needs_leader(&request, has_little_room) {
                 true => &mut self.scripts.waiting,
                 false => &mut self.scripts.writes,
             };

@@ -149,6 +149,11 @@ impl Replica {
         self.core.configuration().1.quorum(room).unwrap_or(least)
     }
 
+    /// Returns true if the largest possible request would not fit.
+    pub(crate) fn has_little_room(&self) -> bool {
+        self.cluster_room() < AMPLE_ROOM
+    }
+
     fn cluster_room(&self) -> u64 {
         match self.disks.reports.is_empty() || !self.is_leader() {
             true => self.room(),
@@ -184,7 +189,7 @@ impl Replica {
                 Purpose::Growth => {}
                 // Do not wait for earlier writes that cannot be applied: this deletion may make room for them.
                 Purpose::Deletion if self.disks.apply_again.is_some() => {
-                    (spent, room) = (0, own.reserved_for_deletions / 2)
+                    (spent, room) = (0, own.reserved_for_deletions / 2);
                 }
                 Purpose::Deletion => room += own.reserved_for_deletions / 2,
                 Purpose::Essential => (spent, room) = (0, room + SMALL_BYTES),
@@ -209,7 +214,7 @@ impl Replica {
             .map(|argument| argument.len() + OVERHEAD_BYTES)
             .sum();
         if self.is_leader()
-            && self.cluster_room() < AMPLE_ROOM
+            && self.has_little_room()
             && request.iter().any(|command| may_write_much(command))
         {
             bytes = self.machine.written_bytes(request).max(bytes);
@@ -296,7 +301,7 @@ impl Replica {
                 Err(MachineError::Engine(Error::DiskFull { .. } | Error::BatchTooLarge { .. }))
                     if self.disks.own.is_some() =>
                 {
-                    self.machine.reload()?
+                    self.machine.reload()?;
                 }
                 applied => return applied.map(Some),
             }
@@ -324,10 +329,13 @@ impl Replica {
         if is_scarce || is_wasteful {
             // Keep the entries that a follower lacks, unless a snapshot is smaller.
             let compacted = self.core.compacted().index;
+            // A follower that does not answer must not fill the disk.
+            let has_room = self.room() >= SMALL_BYTES;
             let needed = self
                 .core
-                .matched()
-                .map(|(_, matched)| matched)
+                .progress()
+                .filter(|peer| has_room || now < peer.heard + REPORT_LIFETIME)
+                .map(|peer| peer.matched)
                 .filter(|&matched| {
                     matched >= compacted
                         && self.bytes_behind(matched) as u64 <= space.data_bytes + IDLE_BYTES
@@ -338,11 +346,9 @@ impl Replica {
     }
 }
 
-/// Returns whether the command can write much more data than its arguments contain.
+/// Returns whether the command can write much more data than its arguments contain. COPY is checked later, like a script.
 fn may_write_much(command: &[Bytes]) -> bool {
-    const NAMES: [&str; 7] = [
-        "APPEND", "COPY", "MOVE", "RENAME", "RENAMENX", "SETBIT", "SETRANGE",
-    ];
+    const NAMES: [&str; 6] = ["APPEND", "MOVE", "RENAME", "RENAMENX", "SETBIT", "SETRANGE"];
     Command::parse(command).is_ok_and(|command| NAMES.contains(&command.name()))
 }
 

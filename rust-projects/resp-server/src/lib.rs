@@ -129,7 +129,7 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
     for _ in 0..50 {
         match socket.bind(addr) {
             Err(error) if error.kind() == io::ErrorKind::AddrInUse => {
-                std::thread::sleep(Duration::from_millis(10))
+                std::thread::sleep(Duration::from_millis(10));
             }
             bound => return bound.map(|()| socket),
         }

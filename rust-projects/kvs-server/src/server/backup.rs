@@ -60,7 +60,7 @@ impl Backups {
             let saved = save(&*engine, &data_dir);
             match &saved {
                 Ok(()) => {
-                    tracing::info!(dir = %data_dir.join(DIR_NAME).display(), "saved a backup")
+                    tracing::info!(dir = %data_dir.join(DIR_NAME).display(), "saved a backup");
                 }
                 Err(error) => tracing::error!(%error, "cannot save a backup"),
             }
@@ -97,7 +97,7 @@ fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
     let target = data_dir.join(DIR_NAME);
     let (new, old) = (
         target.with_extension("partial"),
-        target.with_extension("old"),
+        target.with_extension("being-removed"),
     );
     // The lock fails while `kvs-admin` copies the old backup.
     let old_lock = Identity::read(&RealFs, &target)?

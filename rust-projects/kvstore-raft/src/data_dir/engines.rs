@@ -41,7 +41,7 @@ struct Places {
 #[derive(Debug, thiserror::Error)]
 pub enum StateError {
     /// The content of the file `STATE` is not the name of an engine's directory.
-    #[error("{} does not contain the name of the state machine's directory", .0.display())]
+    #[error("{} is missing, or does not contain the name of the state machine's directory", .0.display())]
     NoName(PathBuf),
     /// The engine or a file failed.
     #[error(transparent)]
@@ -62,7 +62,14 @@ fn pointer(dir: &Path) -> PathBuf {
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let path = pointer(dir);
     if !files.exists(&path)? {
-        return Ok(0);
+        // The first engine is emptied only after the file was written. So in this case, the file was lost.
+        let is_lost = files.exists(&dir.join(name(1)))?
+            && !files.exists(&dir.join(name(0)).join("KEYPROOF"))?;
+        return if is_lost {
+            Err(StateError::NoName(path))
+        } else {
+            Ok(0)
+        };
     }
     let text = files.read(&path)?;
     let text = String::from_utf8_lossy(&text);
@@ -97,8 +104,6 @@ impl StateDirs {
         let files = Arc::clone(&options.files);
         let reserve = Reserve::open(&files, dir, options.reserve_bytes);
         options.shared_reserve = Some(Arc::clone(&reserve));
-        options.segment_bytes =
-            storage::log::fit_segment_bytes(&*files, dir, options.segment_bytes);
         let number = in_use(&*files, dir)?;
         // An earlier process may have ended before it synced the directory. Make the entry of `STATE` durable before the files of other
         // engines are deleted.
@@ -149,9 +154,11 @@ impl StateDirs {
             reserve,
             ..
         } = &*self.0;
-        let stats = self.0.places().live.1.as_ref().ok().map(LogEngine::stats);
-        let data_bytes = stats.map_or(0, |stats| stats.live_bytes);
-        let available = match reserve.resize(data_bytes, options.segment_bytes) {
+        let engine = self.0.places().live.1.clone();
+        let data_bytes = engine
+            .as_ref()
+            .map_or(0, |engine| engine.stats().live_bytes);
+        let available = match engine.and_then(|engine| engine.resize_reserve()) {
             Err(storage::Error::DiskFull { .. }) => 0,
             _ => options.files.space(dir).available,
         };
@@ -223,7 +230,7 @@ impl Inner {
         let is_background = self.options.background;
         let work = move || {
             // The data is deleted next, so an error does not matter.
-            let _ = engine.map(|engine| engine.close());
+            let _ = engine.map(LogEngine::close);
             if let Err(error) = empty(&*self.options.files, &self.path(number)) {
                 let dir = self.path(number);
                 tracing::warn!(dir = %dir.display(), %error, "cannot remove an unused directory of the state machine");
@@ -321,6 +328,24 @@ mod tests {
     fn files_in(files: &FaultFs, number: u32) -> usize {
         let dir = Path::new(DIR).join(name(number));
         files.list(&dir).map_or(0, |list| list.len())
+    }
+
+    #[test]
+    fn lost_name_of_the_engine_in_use_deletes_no_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || {
+            StateDirs::open(
+                dir.path(),
+                Options {
+                    background: false,
+                    ..Options::small()
+                },
+            )
+        };
+        open().unwrap().stage().unwrap().switch().unwrap();
+        std::fs::remove_file(pointer(dir.path())).unwrap();
+        assert!(matches!(open(), Err(StateError::NoName(_))));
+        assert!(dir.path().join("state-1/KEYPROOF").exists());
     }
 
     #[test]

@@ -95,7 +95,7 @@ fn leader_with_a_full_disk_transfers_its_leadership() {
 }
 
 #[test]
-fn idle_servers_remove_entries_that_all_followers_have() {
+fn idle_log_keeps_entries_for_a_follower_while_space_lasts() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let common = cluster.servers[&follower].core().last();
@@ -105,6 +105,10 @@ fn idle_servers_remove_entries_that_all_followers_have() {
         measure(&mut cluster, &[1, 2, 3], AMPLE);
     }
     assert_eq!(cluster.servers[&leader].core().compacted(), common);
+    for _ in 0..10 {
+        measure(&mut cluster, &[leader], 0);
+    }
+    assert!(cluster.servers[&leader].core().compacted().index > common.index);
 }
 
 #[test]
@@ -144,4 +148,14 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
         let exists = Reply::Integer(deletion.is_none().into());
         assert_eq!(cluster.read_stale(1, "EXISTS large"), exists);
     }
+}
+
+#[test]
+fn copy_of_a_value_that_is_not_applied_yet_needs_room() {
+    let mut cluster = Cluster::new(|_| {});
+    measure(&mut cluster, &[1, 2, 3], 64_000);
+    let clients = cluster.writes(cluster.leader(), &[&set(5000), "COPY large other"]);
+    cluster.pass(100);
+    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[1]), crate::BUSY);
 }

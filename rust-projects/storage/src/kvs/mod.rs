@@ -203,6 +203,14 @@ impl LogEngine {
         lock(&self.shared.damage).clone()
     }
 
+    /// Adapts [`Options::shared_reserve`] to the amount of data in this engine.
+    ///
+    /// # Errors
+    /// I/O errors; [`Error::DiskFull`], after which the reserve is as large as the disk allows.
+    pub fn resize_reserve(&self) -> Result<()> {
+        self.shared.fit_reserve()
+    }
+
     /// Does all background work that is due, in the calling thread. For engines opened without a background thread.
     ///
     /// # Errors

@@ -113,7 +113,7 @@ fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
                 files.remove(&path)?;
             }
             Some("hint") if segment_id(&path.with_extension("segment")).is_some() => {
-                hints.push(path)
+                hints.push(path);
             }
             _ => segments.extend(segment_id(&path).map(|id| (id, path))),
         }

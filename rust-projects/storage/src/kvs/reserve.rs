@@ -55,6 +55,8 @@ pub struct Reserve {
 struct State {
     bytes: u64,
     wanted_bytes: u64,
+    /// The largest size that the file has had since it was opened.
+    peak_bytes: u64,
     /// Number of operations that are about to use freed space. The file does not grow while there are any.
     users: usize,
 }
@@ -78,6 +80,7 @@ impl Reserve {
             state: Mutex::new(State {
                 bytes,
                 wanted_bytes: bytes,
+                peak_bytes: bytes,
                 users: 0,
             }),
         })
@@ -93,16 +96,22 @@ impl Reserve {
         lock(&self.state).usable_bytes(purpose)
     }
 
-    /// Gives the reserve the size that a store with `live_bytes` of data in segments of `segment_bytes` needs: half of
-    /// it is enough to compact one segment.
+    /// Gives the reserve the size that a store needs: half of it is enough to compact one segment. `largest` is the
+    /// largest number of live bytes in one segment, and `segment_bytes` is the size of new segments.
     ///
     /// # Errors
     /// I/O errors; [`Error::DiskFull`], after which the reserve is as large as the disk allows.
-    pub fn resize(&self, live_bytes: u64, segment_bytes: u64) -> Result<()> {
+    pub(super) fn resize(&self, largest: u64, segment_bytes: u64) -> Result<()> {
         // Round down to whole MiB, so that the size does not change with each write.
-        let copied = live_bytes.min(segment_bytes) >> 20 << 20;
+        let largest = largest >> 20 << 20;
+        let copied = largest.min(segment_bytes);
         let mut state = lock(&self.state);
-        state.wanted_bytes = (MIN_BYTES + 2 * copied).min(self.max_bytes);
+        // Segments from an earlier run may be larger than new ones. Reserve space for them until they are compacted.
+        let kept = match state.wanted_bytes {
+            0 => largest,
+            before => largest.min(before),
+        };
+        state.wanted_bytes = (MIN_BYTES + 2 * copied).max(kept).min(self.max_bytes);
         let resized = if state.bytes == state.wanted_bytes {
             Ok(())
         } else if state.users > 0 {
@@ -135,6 +144,7 @@ impl Reserve {
         // This also frees the blocks that a failed allocation has left.
         file.set_len(bytes)?;
         state.bytes = bytes;
+        state.peak_bytes = state.peak_bytes.max(bytes);
         allocated
     }
 
@@ -177,7 +187,9 @@ impl State {
     fn usable_bytes(&self, purpose: Purpose) -> u64 {
         match purpose {
             Purpose::Growth => 0,
-            Purpose::Deletion => self.bytes.saturating_sub(self.wanted_bytes / 2),
+            Purpose::Deletion => self
+                .bytes
+                .saturating_sub(self.wanted_bytes.min(self.peak_bytes) / 2),
             Purpose::Essential => self.bytes,
         }
     }
@@ -187,6 +199,24 @@ impl State {
 mod tests {
     use super::*;
     use crate::file::fault::FaultFs;
+
+    #[test]
+    fn reserve_of_an_earlier_run_stays_usable_on_a_full_disk() {
+        let disk = FaultFs::new();
+        disk.set_capacity(Some(64 << 20));
+        let files: Arc<dyn FileSystem> = Arc::new(disk);
+        // Version 0.1 allocates the blocks, but leaves the length at 0.
+        files
+            .create(Path::new("/RESERVE"))
+            .unwrap()
+            .allocate(64 << 20)
+            .unwrap();
+        let reserve = Reserve::open(&files, Path::new("/"), u64::MAX);
+        for segment_bytes in [2 << 20, 64 << 20] {
+            let _ = reserve.resize(64 << 20, segment_bytes);
+            assert_eq!(reserve.usable_bytes(Purpose::Deletion), 32 << 20);
+        }
+    }
 
     #[test]
     fn each_purpose_gets_its_share_of_the_reserve() {

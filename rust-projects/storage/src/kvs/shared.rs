@@ -443,8 +443,19 @@ impl EngineInner {
         if self.options.shared_reserve.is_some() {
             return Ok(());
         }
-        let live_bytes = self.segments.sum(Segment::live_bytes);
-        self.reserve.resize(live_bytes, self.options.segment_bytes)
+        self.fit_reserve()
+    }
+
+    /// Adapts the reserve to the amount of data, even if it is shared.
+    pub(super) fn fit_reserve(&self) -> Result<()> {
+        let largest = self
+            .segments
+            .all()
+            .iter()
+            .map(|segment| segment.live_bytes())
+            .max();
+        self.reserve
+            .resize(largest.unwrap_or(0), self.options.segment_bytes)
     }
 
     /// Allocates disk space for a frame of `len` bytes: in the active segment or, if that is full, in a new one.
