@@ -168,14 +168,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         incoming: Arc::new(incoming),
     };
     let mut ended = tokio::task::spawn_blocking(|| supervisor.run());
-    let clients = redis::serve(
-        listener,
-        shared.clone(),
-        inbox.clone(),
-        guard,
-        connections.clients,
-        limits,
-    );
+    let (state, node) = (shared.clone(), inbox.clone());
+    let clients = redis::serve(listener, state, node, guard, connections.clients, limits);
     services.spawn(clients);
     services.spawn(require_proofs_after_upgrade(shared, config.data_dir));
     // The services keep running until the node has handed over leadership.
