@@ -155,7 +155,15 @@ fn copy_of_a_value_that_is_not_applied_yet_needs_room() {
     let mut cluster = Cluster::new(|_| {});
     measure(&mut cluster, &[1, 2, 3], 64_000);
     let clients = cluster.writes(cluster.leader(), &[&set(5000), "COPY large other"]);
-    cluster.pass(100);
+    let leader = cluster.leader();
+    let job = cluster
+        .servers
+        .get_mut(&leader)
+        .unwrap()
+        .take_job()
+        .unwrap();
+    let result = job.run(&scripting::Interpreter::new(|| std::time::Duration::ZERO));
+    cluster.step(leader, Event::Executed(result));
     assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
     assert_eq!(cluster.answer(clients[1]), crate::BUSY);
 }
