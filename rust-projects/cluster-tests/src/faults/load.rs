@@ -2,7 +2,7 @@
 //! node.
 
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -30,6 +30,8 @@ pub(crate) struct Shared {
     /// For each node, the address for clients.
     pub(crate) addrs: Vec<SocketAddr>,
     pub(crate) stop: AtomicBool,
+    /// Number of requests that nodes have refused because of a full disk.
+    pub(crate) refused_by_full_disk: AtomicU64,
     pub(crate) verdicts: Mutex<Verdicts>,
     /// Descriptions of the violations that were found.
     violations: Mutex<Vec<String>>,
@@ -41,6 +43,7 @@ impl Shared {
             recorder: Recorder::new(),
             addrs,
             stop: AtomicBool::new(false),
+            refused_by_full_disk: AtomicU64::new(0),
             verdicts: Mutex::default(),
             violations: Mutex::default(),
         }
@@ -138,6 +141,9 @@ async fn ask(
     let Ok(Ok(reply)) = timeout(patience, node.call(&words)).await else {
         return (Outcome::Unknown, None);
     };
+    if matches!(&reply, wire::Reply::Error(error) if error.contains("disk full")) {
+        shared.refused_by_full_disk.fetch_add(1, Ordering::Relaxed);
+    }
     match outcome(ticket.operation, &reply) {
         // Keep the connection only if the node has executed the request. Otherwise the client connects to another node.
         Ok(outcome @ Outcome::Told(_)) => (outcome, Some(node)),

@@ -178,7 +178,7 @@ fn data_dir(given: Option<&Path>) -> Result<TempDir, Error> {
     let own = std::env::current_exe().map_err(doing("find this program"))?;
     let dir = match (given, own.parent()) {
         (Some(dir), _) => dir.to_owned(),
-        (None, Some(build)) => build.join("faults"),
+        (None, Some(build)) => build.join("fault-runs"),
         (None, None) => std::env::temp_dir(),
     };
     std::fs::create_dir_all(&dir).map_err(doing("create the directory for the data"))?;

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use history::Verdict;
@@ -27,6 +28,7 @@ pub(crate) struct Summary {
     acknowledged_writes: u64,
     unknown: u64,
     not_done: u64,
+    refused_by_full_disk: u64,
     /// Number of keys whose history became invalid with the last read, because an acknowledged write was lost or a refused one took effect.
     lost_acknowledged_writes: usize,
     faults: BTreeMap<Kind, u64>,
@@ -64,6 +66,7 @@ impl Summary {
             acknowledged_writes: counts.acknowledged_writes,
             unknown: counts.unknown,
             not_done: counts.not_done,
+            refused_by_full_disk: shared.refused_by_full_disk.load(Ordering::Relaxed),
             lost_acknowledged_writes: verdicts.lost,
             faults: director.injected.clone(),
             ttls_measured: director.ttls_measured,
@@ -124,8 +127,12 @@ impl Summary {
     fn write_keys(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(
             f,
-            "operations: {}; writes acknowledged: {}; outcome unknown: {}; refused: {}",
-            self.operations, self.acknowledged_writes, self.unknown, self.not_done
+            "operations: {}; writes acknowledged: {}; outcome unknown: {}; refused: {} ({} because of a full disk)",
+            self.operations,
+            self.acknowledged_writes,
+            self.unknown,
+            self.not_done,
+            self.refused_by_full_disk
         )?;
         writeln!(
             f,
