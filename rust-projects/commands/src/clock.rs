@@ -14,6 +14,9 @@ use crate::{Error, Result};
 pub const MAX_SKEW_MS: u64 = 1000;
 /// Time for which a jump of the wall clock must last until a server acts on it.
 pub const JUMP_DELAY: Duration = Duration::from_secs(5);
+/// While keys have TTLs, a store saves its time after this many milliseconds. If the wall clock is set back while the store is stopped, TTLs continue
+/// from the saved time.
+pub const SAVE_INTERVAL_MS: u64 = 5000;
 /// The engine key under which a server saves its [`StoreTime`]: both numbers, big-endian.
 pub const CLOCK_KEY: &[u8] = b"t";
 /// This bit is set in a stored expiry time if the other bits are a Unix time. Otherwise they are a steady time.
@@ -130,13 +133,6 @@ impl SteadyClock {
         let elapsed_ms = monotonic.saturating_sub(self.set_at).as_millis();
         self.set_to_ms
             .saturating_add(u64::try_from(elapsed_ms).unwrap_or(u64::MAX))
-    }
-
-    /// Sets the clock to `steady_ms` if it shows an earlier time.
-    pub fn advance_to(&mut self, monotonic: Duration, steady_ms: u64) {
-        if self.read(monotonic) < steady_ms {
-            *self = Self::new(monotonic, steady_ms);
-        }
     }
 }
 

@@ -2,7 +2,8 @@
 //!
 //! Each server regularly asks the voters for their clocks, and uses the replies as follows:
 //!
-//! - It advances its steady clock to the latest steady time that it has received. So a new leader continues the time of the former leader.
+//! - It sets its steady clock to the median of all steady clocks. So a new leader continues the time of the former leader, and one clock that runs
+//!   too fast or too slowly does not change the duration of TTLs.
 //! - After all servers were stopped, none knows the steady time. The leader then computes it from the wall clocks of a majority.
 //! - If the wall clocks of a majority have jumped together, the leader proposes a new offset for the Unix time.
 //! - If only the leader's wall clock is wrong, the leader transfers its leadership.
@@ -25,11 +26,11 @@ use crate::replica::Replica;
 const INTERVAL: Duration = Duration::from_secs(1);
 /// Time between two requests while this server does not know the steady time.
 const START_INTERVAL: Duration = Duration::from_millis(50);
-/// Time for which a server uses the wall clock that another server has reported.
+/// Time for which a server uses the clocks that another server has reported.
 const REPORT_LIFETIME: Duration = Duration::from_secs(3);
 /// Time without a reply after which a server counts as silent.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
-/// Later times are invalid. In milliseconds since 1970, this is in the year 3084.
+/// A later wall clock counts as this time, which is in the year 3084.
 const MAX_TIME_MS: u64 = 1 << 45;
 
 /// A message between two servers about the time.
@@ -59,12 +60,20 @@ pub struct ClockRequest {
     pub sent: Time,
 }
 
-/// This server's steady clock, and the wall clocks of the other servers.
+/// The latest reply of another server. Its clocks continue from the times in the reply.
+#[derive(Debug)]
+struct Report {
+    received: Time,
+    wall: SteadyClock,
+    /// A lower and an upper bound of the server's steady time. They differ by the round trip of the request.
+    steady: Option<[SteadyClock; 2]>,
+}
+
+/// This server's steady clock, and the clocks of the other servers.
 #[derive(Debug, Default)]
 pub(crate) struct Clocks {
     steady: Option<SteadyClock>,
-    /// For each server: the time of its latest reply, and a clock that continues from the wall clock in this reply.
-    reports: BTreeMap<NodeId, (Time, SteadyClock)>,
+    reports: BTreeMap<NodeId, Report>,
     /// For each server: the time of its latest reply, even if the reply came too late for `reports`.
     last_replies: BTreeMap<NodeId, Time>,
     next_request: Time,
@@ -164,15 +173,54 @@ impl Replica {
                     return;
                 }
                 let wall = SteadyClock::new(now - round_trip / 2, wall_ms.min(MAX_TIME_MS));
-                self.clocks.reports.insert(from, (now, wall));
-                // Do not add the delay of the reply. If the estimate were too high, the servers would push each other's clocks ahead.
-                if let Some(ms) = steady_ms.filter(|&ms| ms < MAX_TIME_MS) {
-                    let clock = self.clocks.steady.get_or_insert(SteadyClock::new(now, ms));
-                    clock.advance_to(now, ms);
+                let steady = steady_ms.filter(|&ms| ms < 2 * MAX_TIME_MS).map(|ms| {
+                    [
+                        SteadyClock::new(now, ms),
+                        SteadyClock::new(request.sent, ms + 1),
+                    ]
+                });
+                self.clocks.reports.insert(
+                    from,
+                    Report {
+                        received: now,
+                        wall,
+                        steady,
+                    },
+                );
+                if let Some([lower, _]) = steady {
+                    self.follow_steady_clocks(self.clocks.steady.unwrap_or(lower));
                 }
             }
             ClockMessage::Expire => self.upkeep.expire_at(now),
         }
+    }
+
+    /// Sets the steady clock to `own`, or to the median of the voters' clocks if `own` certainly differs from it. The leader's clock breaks a tie.
+    fn follow_steady_clocks(&mut self, own: SteadyClock) {
+        let (id, now) = (self.core.id(), self.now.time);
+        let bounds = |node| match node == id {
+            true => Some([own; 2]),
+            false => self.clocks.reports.get(&node)?.steady,
+        };
+        let mut all: Vec<_> = self
+            .core
+            .configuration()
+            .1
+            .electorate()
+            .filter_map(bounds)
+            .collect();
+        if all.len() % 2 == 0 {
+            all.push(self.core.leader().and_then(bounds).unwrap_or([own; 2]));
+        }
+        let [lower, upper] = [0, 1].map(|side| {
+            all.sort_by_key(|bounds| bounds[side].read(now));
+            all[all.len() / 2][side]
+        });
+        self.clocks.steady = Some(match own.read(now) {
+            ms if ms < lower.read(now) => lower,
+            ms if ms > upper.read(now) => upper,
+            _ => own,
+        });
     }
 
     /// Asks the leader to remove expired keys without waiting for its next regular search.
@@ -188,8 +236,13 @@ impl Replica {
     /// Updates the steady clock, and compares the wall clocks if that is due.
     pub(crate) fn keep_time(&mut self) -> Result<(), MachineError> {
         let now = self.now.time;
-        match &mut self.clocks.steady {
-            Some(clock) => clock.advance_to(now, self.machine.time().steady_ms),
+        let applied_ms = self.machine.time().steady_ms;
+        match self.clocks.steady {
+            // The time of the log never goes back. If it is far ahead, continue from it, because TTLs would stand still otherwise.
+            Some(clock) if clock.read(now) + MAX_SKEW_MS < applied_ms => {
+                self.clocks.steady = Some(SteadyClock::new(now, applied_ms))
+            }
+            Some(_) => {}
             None => self.start_steady_clock()?,
         }
         if self.clock_deadline().is_some_and(|due| due <= now) {
@@ -210,7 +263,7 @@ impl Replica {
         clocks.next_request = sent + clocks.steady.map_or(START_INTERVAL, |_| INTERVAL);
         clocks
             .reports
-            .retain(|_, (at, _)| sent < *at + REPORT_LIFETIME);
+            .retain(|_, report| sent < report.received + REPORT_LIFETIME);
         let request = PeerMessage::Clock(ClockMessage::Request(ClockRequest { boot, sent }));
         let others = self
             .core
@@ -282,10 +335,9 @@ impl Replica {
     /// Returns the current time of a server's wall clock, or `None` if the server has not reported it recently.
     fn wall_ms_of(&self, node: NodeId) -> Option<u64> {
         if node == self.core.id() {
-            return Some(self.now.wall_ms);
+            return Some(self.now.wall_ms.min(MAX_TIME_MS));
         }
-        let (_, wall) = self.clocks.reports.get(&node)?;
-        Some(wall.read(self.now.time))
+        Some(self.clocks.reports.get(&node)?.wall.read(self.now.time))
     }
 
     /// Returns the latest time that the wall clocks of a majority have reached. A minority cannot move this time into the future.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use commands::clock::SAVE_INTERVAL_MS;
 use raft::{Entry, Index, Input, LogId, NodeId, Time};
 
 use crate::machine::MachineError;
@@ -112,9 +113,10 @@ impl Replica {
         if self.upkeep.next_expiry_check <= self.now.time {
             self.upkeep.next_expiry_check = self.now.time + self.settings.expiry_interval;
             let next = self.machine.next_expiry()?;
+            let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
             if next
                 .zip(self.entry_time())
-                .is_some_and(|(next, now)| now.has_passed(next))
+                .is_some_and(|(next, now)| now.has_passed(next) || now.steady_ms >= save_ms)
             {
                 self.propose_upkeep(Body::Advance)?;
             }

@@ -138,7 +138,12 @@ impl<'a> Slot<'a> {
 
     /// Removes the key. Returns whether it existed.
     pub(crate) fn remove(&self, batch: &mut Batch) -> Result<bool> {
-        if let Some(head) = self.head() {
+        // Also remove an expired key, because it would exist again if the clock is set back.
+        let removed = match self.context.version {
+            Version::V0_1 => self.head(),
+            _ => self.stored.as_ref(),
+        };
+        if let Some(head) = removed {
             head.remove(self.context.reader, self.context.database, self.key, batch)?;
         }
         Ok(self.head().is_some())

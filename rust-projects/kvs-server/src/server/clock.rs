@@ -4,12 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use commands::clock::{JumpDetector, MAX_SKEW_MS, SteadyClock, StoreTime};
+use commands::clock::{JumpDetector, MAX_SKEW_MS, SAVE_INTERVAL_MS, SteadyClock, StoreTime};
 use commands::keyspace;
-use storage::{Batch, Durability, Reader, Seq};
-
-/// Minimum number of milliseconds between two saves of the time, unless its offset has changed.
-const SAVE_INTERVAL_MS: u64 = 1000;
+use storage::{Batch, Durability, Reader};
 
 /// The clock by which keys expire.
 pub(crate) struct Clock {
@@ -37,10 +34,8 @@ pub(crate) struct ClockUpdater {
     pub(crate) clock: Arc<Clock>,
     jump: JumpDetector,
     saved_offset_ms: i64,
-    /// The steady time at which the server next looks for new TTLs.
+    /// The steady time at which the server next checks whether keys have TTLs.
     next_check_ms: u64,
-    /// The position of the engine after the last save.
-    saved_at: Seq,
 }
 
 impl ClockUpdater {
@@ -57,7 +52,6 @@ impl ClockUpdater {
             jump: JumpDetector::default(),
             saved_offset_ms: saved.offset_ms,
             next_check_ms: 0,
-            saved_at: 0,
         })
     }
 
@@ -75,21 +69,19 @@ impl ClockUpdater {
         }
     }
 
-    /// Saves the time if the next start needs it: the offset has changed, or clients may have set new TTLs. Without the saved time, a wall clock that
-    /// is set back before the next start would extend these TTLs.
+    /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall clock has jumped.
     pub(crate) fn save(&mut self, engine: &dyn Durability) -> commands::Result<()> {
-        let now = self.clock.now();
+        // The next start compares the saved Unix time with the wall clock, so it must include a jump that is not permanent yet.
+        let now = self.clock.now().with_unix_ms(wall_clock_ms());
         let is_due = now.steady_ms >= self.next_check_ms;
         if is_due {
             self.next_check_ms = now.steady_ms + SAVE_INTERVAL_MS;
         }
-        let may_have_new_ttls = is_due
-            && engine.applied() != self.saved_at
-            && keyspace::next_expiry(engine.latest(), now)?.is_some();
-        if may_have_new_ttls || now.offset_ms != self.saved_offset_ms {
+        let has_jumped = now.offset_ms.abs_diff(self.saved_offset_ms) > MAX_SKEW_MS;
+        if has_jumped || (is_due && keyspace::next_expiry(engine.latest(), now)?.is_some()) {
             let mut batch = Batch::new();
             now.save(&mut batch);
-            self.saved_at = engine.submit(&batch)?;
+            engine.submit(&batch)?;
             self.saved_offset_ms = now.offset_ms;
         }
         Ok(())

@@ -1,5 +1,7 @@
 //! Tests of the cluster's time while wall clocks are wrong.
 
+use std::time::Duration;
+
 use raft::NodeId;
 use replica::Answer;
 use wire::Reply;
@@ -36,11 +38,11 @@ fn skew_s(cluster: &Cluster, node: NodeId) -> i64 {
     (cluster.servers[&node].clock_skew_ms().unwrap() + 500).div_euclid(1000)
 }
 
-/// The cluster delivers messages after up to 10 ms, so the clock of a new leader can differ by that much.
+/// The cluster delivers messages after up to 10 ms, so the clock of a new leader can differ by that much, plus 1 ms for rounding.
 #[track_caller]
 fn assert_lock_has(cluster: &mut Cluster, expected_ms: i64) {
     let found_ms = ttl_ms(cluster, "lock");
-    assert!(found_ms.abs_diff(expected_ms) <= 10, "{found_ms} ms");
+    assert!(found_ms.abs_diff(expected_ms) <= 11, "{found_ms} ms");
 }
 
 #[test]
@@ -139,4 +141,43 @@ fn key_does_not_expire_while_its_renewal_is_uncommitted() {
     let read = cluster.read(leader, "GET key");
     (1..=3).for_each(|node| cluster.release_disk(node));
     assert_eq!(cluster.answer(read), Some(one(Reply::bulk("value"))));
+}
+
+#[test]
+fn one_fast_monotonic_clock_does_not_shorten_ttls() {
+    for fast in 1..=3 {
+        let mut cluster = with_lock();
+        for _ in 0..100 {
+            *cluster.gained.entry(fast).or_default() += Duration::from_millis(8);
+            cluster.write(fast, "SET other value");
+            cluster.pass(100);
+        }
+        cluster.pass(2000);
+        assert_lock_has(&mut cluster, 48_000);
+    }
+}
+
+#[test]
+fn idle_time_counts_after_a_restart_with_earlier_clocks() {
+    let mut cluster = with_lock();
+    cluster.pass(11_000);
+    set_all_clocks(&mut cluster, -HOUR_MS);
+    (1..=3).for_each(|node| cluster.restart(node, settings));
+    cluster.pass(2000);
+    assert!((47_000..=50_000).contains(&ttl_ms(&mut cluster, "lock")));
+}
+
+#[test]
+fn deleted_key_does_not_return_when_clocks_are_set_back() {
+    let mut cluster = Cluster::new(|settings| settings.expiry_interval = Duration::from_secs(3600));
+    let leader = cluster.leader();
+    cluster.write(
+        leader,
+        &format!("SET key value PXAT {}", cluster.now.wall_ms + 50),
+    );
+    cluster.pass(100);
+    cluster.write(leader, "DEL key");
+    set_all_clocks(&mut cluster, -HOUR_MS);
+    cluster.pass(9000);
+    assert_eq!(ttl_ms(&mut cluster, "key"), -2);
 }

@@ -21,6 +21,8 @@ pub(crate) struct Cluster {
     pub(crate) now: Now,
     /// For servers with a wrong wall clock, the milliseconds by which it is ahead of `now`.
     pub(crate) skews_ms: BTreeMap<NodeId, i64>,
+    /// For servers with a fast monotonic clock, the time by which it is ahead of `now`.
+    pub(crate) gained: BTreeMap<NodeId, Duration>,
     under_way: VecDeque<(NodeId, NodeId, PeerMessage)>,
     answers: BTreeMap<Client, Answer>,
     /// The largest number of clients that got an answer in the same step.
@@ -85,6 +87,7 @@ impl Cluster {
             servers: BTreeMap::new(),
             now,
             skews_ms: BTreeMap::new(),
+            gained: BTreeMap::new(),
             under_way: VecDeque::new(),
             answers: BTreeMap::new(),
             stopped: BTreeMap::new(),
@@ -222,17 +225,10 @@ impl Cluster {
         let Some(server) = self.servers.get_mut(&node) else {
             return;
         };
+        let time = self.now.time + self.gained.get(&node).copied().unwrap_or_default();
         let skew_ms = self.skews_ms.get(&node).copied().unwrap_or(0);
         let wall_ms = self.now.wall_ms.saturating_add_signed(skew_ms);
-        let actions = server
-            .step(
-                Now {
-                    wall_ms,
-                    ..self.now
-                },
-                event,
-            )
-            .unwrap();
+        let actions = server.step(Now { time, wall_ms }, event).unwrap();
         self.carry_out(node, actions);
     }
 
