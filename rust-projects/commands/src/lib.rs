@@ -8,7 +8,8 @@
 //! # What it guarantees
 //!
 //! The same command on the same data at the same time gives the same reply and the same batch on every machine: there is no clock, no randomness, no
-//! floating point and no unordered map. Only the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server.
+//! floating point and no unordered map. Only the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server, and only the time limit
+//! of EXEC depends on [`SessionContext::clock`].
 //! Commands never see expired keys, even if these are still stored. If a command fails, the batch is unchanged.
 //!
 //! # Limits

@@ -98,6 +98,7 @@ impl Client {
 
     fn call(&mut self, args: &[Bytes]) -> Reply {
         let mut env = SessionContext {
+            clock: Default::default,
             context: Context {
                 reader: &self.reader,
                 version: commands::Version::LATEST,

@@ -4,6 +4,9 @@
 
 mod support;
 
+use std::cell::Cell;
+use std::time::Duration;
+
 use bytes::Bytes;
 use commands::{Admitted, Context, LocalState, Result, Session, SessionContext, WatchTable};
 use storage::{Batch, Direction, Engine, Entries, KeyRange, Limits, MemoryEngine, Reader};
@@ -36,6 +39,12 @@ fn error() -> storage::Error {
     storage::Error::KeyTooLarge { len: 2, max: 1 }
 }
 
+/// A clock that advances by one millisecond each time it is read.
+fn fast_clock() -> Duration {
+    thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+    Duration::from_millis(READS.replace(READS.get() + 1))
+}
+
 fn handle(
     session: &mut Session,
     reader: &dyn Reader,
@@ -43,6 +52,7 @@ fn handle(
     args: &[Bytes],
 ) -> Result<Reply> {
     let mut env = SessionContext {
+        clock: fast_clock,
         context: Context {
             reader,
             version: commands::Version::LATEST,
@@ -216,4 +226,21 @@ fn cluster_of_version_0_1_never_gets_a_select_for_its_log() {
         )
     });
     assert_eq!(refused, [false, true, false, true, true]);
+}
+
+#[test]
+fn transaction_that_takes_too_long_changes_nothing() {
+    let (mut session, data) = (Session::new(1), MemoryEngine::new());
+    for (scans, is_refused) in [(6000, true), (4000, false)] {
+        let mut batch = Batch::new();
+        let mut send = |line| handle(&mut session, &data, &mut batch, &words(line)).unwrap();
+        send("MULTI");
+        send("SET a 1");
+        for _ in 0..scans {
+            send("SCAN 0");
+        }
+        let is_late =
+            matches!(send("EXEC"), Reply::Error(text) if text.contains("took more than 5s"));
+        assert_eq!([is_late, batch.is_empty()], [is_refused; 2], "{scans}");
+    }
 }

@@ -28,6 +28,8 @@ const MAX_REPLY_BYTES: usize = 256 << 20;
 const MAX_REPLIES_BYTES: usize = 64 << 20;
 /// Number of bytes that are added to the size of each record when the limits on reads are checked, because reading even a small record takes time.
 const RECORD_BYTES: usize = 256;
+/// Length up to which a pattern of KEYS or SCAN does not count towards the limit on reads. Each further byte counts like a record.
+const FREE_PATTERN_BYTES: usize = 64;
 
 /// The limits on one request, in bytes. A command that exceeds a limit is refused. `written` and `read_by_writes` must be equal on all servers.
 #[derive(Clone, Copy, Debug)]
@@ -191,7 +193,7 @@ pub(crate) fn apply(
             replies.push(too_large("write", bounds.written));
             continue;
         }
-        budget.charge_scan(&command, batch.len());
+        budget.charge_scan(&command, arguments, batch.len());
         let mut changes = Batch::new();
         let decided = execute(
             &command,
@@ -353,16 +355,20 @@ impl Budget {
     }
 
     /// Counts the work of a command that scans all keys while `unwritten` changes are in memory. The scan may have to skip each of these changes,
-    /// and [`Metered`] sees only the keys that it returns.
-    fn charge_scan(&self, command: &Command<'_>, unwritten: usize) {
+    /// and [`Metered`] sees only the keys that it returns. Also counts the work for a long pattern, which grows with its length.
+    fn charge_scan(&self, command: &Command<'_>, arguments: &[Bytes], unwritten: usize) {
         let bytes_per_change = match command.name() {
             "DBSIZE" | "KEYS" | "SCAN" => RECORD_BYTES / 4,
             // This command scans several times.
             "RANDOMKEY" => RECORD_BYTES * 4,
             _ => return,
         };
-        self.read_bytes
-            .fetch_add(bytes_per_change * unwritten, Ordering::Relaxed);
+        let longest = arguments.iter().map(Bytes::len).max().unwrap_or(0);
+        let for_pattern = RECORD_BYTES * longest.saturating_sub(FREE_PATTERN_BYTES);
+        self.read_bytes.fetch_add(
+            bytes_per_change * unwritten + for_pattern,
+            Ordering::Relaxed,
+        );
     }
 
     /// Counts a record of this size as read. Returns an error if the limit is then exceeded.

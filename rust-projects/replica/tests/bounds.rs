@@ -175,3 +175,17 @@ fn reads_of_large_values_are_answered_over_several_steps() {
         "a step must answer only one of these reads"
     );
 }
+
+#[test]
+fn long_patterns_count_towards_the_limit_on_reads() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let scan = request(&format!("SCAN 0 MATCH {}", "*".repeat(60_000)));
+    let commands = [request("SET a 1"), vec![scan; 20].concat()].concat();
+    cluster.step(1, Event::Write(vec![(1, commands)]));
+    cluster.pass(100);
+    let Some(Answer::Replies(replies)) = cluster.answer(1) else {
+        panic!("expected replies");
+    };
+    assert!(matches!(replies[1], Reply::Array(_)));
+    assert!(matches!(&replies[20], Reply::Error(text) if text.contains("would read more than")));
+}

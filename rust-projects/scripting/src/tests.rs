@@ -112,6 +112,14 @@ fn script_cannot_evade_the_time_limit() {
     }
 }
 
+/// One comparison of huge strings can take 0.1 seconds. The 6400 comparisons reach the time limit only if they read the clock 1000 times.
+#[test]
+fn time_is_checked_after_every_few_string_comparisons() {
+    let comparisons = "if s < s then end ".repeat(64);
+    let code = format!("local s = 'a' for i = 1, 100 do {comparisons} end");
+    Store::new(fast_clock).expect_stop(&code, Limit::Time);
+}
+
 #[test]
 fn scripts_of_one_request_share_the_time_limit() {
     let store = Store::new(fast_clock);

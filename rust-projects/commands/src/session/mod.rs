@@ -152,6 +152,8 @@ pub struct SessionContext<'a> {
     pub watches: &'a mut WatchTable,
     /// The server's passwords, settings and statistics.
     pub host: &'a dyn ServerInfo,
+    /// Returns the time since a fixed moment. Only the time limit of EXEC uses it.
+    pub clock: fn() -> std::time::Duration,
 }
 
 /// The requests that get a reply, as chosen with CLIENT REPLY.

@@ -1,5 +1,7 @@
 //! Transactions: MULTI, EXEC, DISCARD, WATCH, UNWATCH.
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use storage::Batch;
 use wire::Reply;
@@ -11,6 +13,8 @@ use crate::{Command, CommandKind, Context, Overlay, Result, keyspace};
 
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
 const ARGUMENT_OVERHEAD_BYTES: usize = 64;
+/// Time after which EXEC starts no more commands, and discards the transaction. All other clients wait during this time.
+const MAX_TIME: Duration = Duration::from_secs(5);
 
 /// The requests that a client has queued since MULTI.
 #[derive(Debug, Default)]
@@ -132,7 +136,7 @@ impl Session {
     }
 
     /// Executes `requests` in order; each one sees the changes of the earlier ones. Refuses a transaction that is too large for one batch of the
-    /// engine or for one reply.
+    /// engine or for one reply, or that takes more than [`MAX_TIME`].
     fn run_all(
         &mut self,
         requests: &[Vec<Bytes>],
@@ -146,7 +150,13 @@ impl Session {
             "ask for less in one transaction",
         );
         let mut batch_bytes = 0_usize;
+        let deadline = (env.clock)() + MAX_TIME;
         for args in requests {
+            if (env.clock)() > deadline {
+                return Err(Stop::Refuse(Reply::error(format!(
+                    "ERR the transaction took more than {MAX_TIME:?}; nothing was done, send fewer commands at a time"
+                ))));
+            }
             let before = batch.len();
             let context = Context {
                 reader: &overlay,

@@ -177,6 +177,7 @@ impl World {
         let now = self.now();
         let session = self.sessions.entry(id).or_insert_with(|| Session::new(id));
         let mut env = SessionContext {
+            clock: Default::default,
             context: Context {
                 reader: &self.data,
                 version: commands::Version::LATEST,

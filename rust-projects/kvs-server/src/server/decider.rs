@@ -187,6 +187,7 @@ impl Pipeline<'_> {
             batch: &mut state.batch,
             watches: &mut state.watches,
             host: &view,
+            clock: resp_server::coarse_time,
         };
         let (reply, then) = match session.handle(args, &mut env) {
             Ok(Decision::Reply(reply)) => (reply, AfterReply::GoOn),

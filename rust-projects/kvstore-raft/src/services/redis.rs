@@ -11,7 +11,9 @@ use std::future::{pending, ready};
 use std::sync::Arc;
 
 use bytes::Bytes;
-use commands::{Admitted, Command, Connections, Database, ServerInfo, Session, Topology, Version};
+use commands::{
+    Admitted, Command, CommandKind, Connections, Database, ServerInfo, Session, Topology, Version,
+};
 use raft::Refused;
 use replica::{Answer, Request};
 use resp_server::{
@@ -108,6 +110,8 @@ enum Step {
     Watch(Vec<Bytes>),
     /// The reply to a command that ends all watches.
     Unwatch(Reply),
+    /// A script. It is not part of a group, because the commands of a group share their limits and fail together.
+    Script(Vec<Bytes>),
     /// A transaction. Its replies are one array.
     Transaction(Request, Consistency),
     /// Consecutive commands that all write, or all read.
@@ -119,7 +123,7 @@ impl Step {
     fn memory_bytes(&self) -> usize {
         match self {
             Self::Reply(reply) | Self::Unwatch(reply) => reply.memory_bytes(),
-            Self::Watch(command) => size(command),
+            Self::Watch(command) | Self::Script(command) => size(command),
             Self::Transaction(commands, _) => request_queue::size(commands),
             Self::Group(group) => group.bytes,
         }
@@ -147,6 +151,7 @@ impl Handler for ClientHandler {
             match step {
                 Step::Reply(reply) => encode(&reply, protocol, replies),
                 Step::Watch(command) => encode(&self.watch(command).await, protocol, replies),
+                Step::Script(command) => encode(&self.write_one(command).await, protocol, replies),
                 Step::Unwatch(reply) => {
                     self.watches = Some(Vec::new());
                     encode(&reply, protocol, replies);
@@ -245,6 +250,9 @@ impl ClientHandler {
                 }
                 Admitted::Execute(command) if command.name() == "WATCH" => {
                     Some(Step::Watch(request.args))
+                }
+                Admitted::Execute(command) if command.flow() == CommandKind::Script => {
+                    Some(Step::Script(request.args))
                 }
                 Admitted::Execute(command) => {
                     let writes = command.is_write();
@@ -356,17 +364,22 @@ impl ClientHandler {
                 "ERR more than {MAX_WATCHES} WATCH commands for one transaction: pass several keys to each"
             ));
         }
+        match self.write_one(command).await {
+            Reply::Integer(id) => {
+                self.watches = before.map(|ids| [ids, vec![id.cast_unsigned()]].concat());
+                Reply::OK
+            }
+            error => error,
+        }
+    }
+
+    /// Executes one command in a log entry of its own.
+    async fn write_one(&self, command: Vec<Bytes>) -> Reply {
         match self
             .ask_in_database(vec![command], Consistency::Write)
             .await
         {
-            Answer::Replies(mut replies) => match replies.swap_remove(0) {
-                Reply::Integer(id) => {
-                    self.watches = before.map(|ids| [ids, vec![id.cast_unsigned()]].concat());
-                    Reply::OK
-                }
-                error => error,
-            },
+            Answer::Replies(mut replies) => replies.swap_remove(0),
             other => refusal(&other),
         }
     }
@@ -566,13 +579,7 @@ mod tests {
     use crate::node::cluster_state::ClusterState;
     use crate::node::request_queue::{Limit, NodeRequest};
 
-    #[tokio::test(flavor = "multi_thread")]
-    async fn redis_command_returns_busy_when_the_queue_is_full() {
-        let clients = Limit {
-            count: 1,
-            bytes: 1 << 20,
-        };
-        let (inbox, incoming) = NodeHandle::with_limits(clients, clients);
+    async fn start(inbox: NodeHandle) -> std::net::SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let guard = Access::default().guard(addr, addr).unwrap();
@@ -585,6 +592,39 @@ mod tests {
             10,
             ClientOptions::default(),
         ));
+        addr
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn each_pipelined_script_is_a_request_of_its_own() {
+        let limit = Limit {
+            count: 10,
+            bytes: 1 << 20,
+        };
+        let (inbox, incoming) = NodeHandle::with_limits(limit, limit);
+        let mut client = TcpStream::connect(start(inbox).await).await.unwrap();
+        let pipeline = b"SET a 1\r\nEVAL return 0\r\nEVALSHA f 0\r\nDEL a\r\n";
+        client.write_all(pipeline).await.unwrap();
+        for name in ["SET", "EVAL", "EVALSHA", "DEL"] {
+            let next = || incoming.next(Duration::from_secs(60));
+            let Some(NodeRequest::Execute(_, request, asker)) = tokio::task::block_in_place(next)
+            else {
+                panic!("expected a request with {name}");
+            };
+            let names: Vec<_> = request.iter().map(|command| command[0].clone()).collect();
+            assert_eq!(names, [name]);
+            asker.tell(Answer::Replies(vec![Reply::OK]));
+        }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn redis_command_returns_busy_when_the_queue_is_full() {
+        let clients = Limit {
+            count: 1,
+            bytes: 1 << 20,
+        };
+        let (inbox, incoming) = NodeHandle::with_limits(clients, clients);
+        let addr = start(inbox).await;
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.

@@ -2,9 +2,12 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+use commands::{Context, Scripts};
 use raft::{NodeId, Refused};
 use replica::{Answer, Client, Event, JobResult, Member, Space, exec_command};
 use scripting::Interpreter;
+use storage::Batch;
 use wire::Reply;
 
 use crate::support::{Cluster, one, request};
@@ -203,6 +206,38 @@ fn scripts_too_large_for_one_log_entry_change_nothing() {
     run_jobs(&mut cluster);
     expect_errors(cluster.answer(1), "would write and return more than");
     assert_eq!(cluster.read_stale(1, "GET n"), Reply::Null);
+}
+
+/// An interpreter that gives the same reply to every script.
+struct FixedReply(Reply);
+
+impl Scripts for FixedReply {
+    fn execute(&self, _: &[Bytes], _: &Context<'_>, _: &mut Batch) -> commands::Result<Reply> {
+        Ok(self.0.clone())
+    }
+
+    fn end_request(&self) -> Duration {
+        Duration::ZERO
+    }
+}
+
+#[test]
+fn script_replies_of_all_types_count_towards_the_limit() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    let mebibyte = Reply::bulk("a".repeat(1 << 20));
+    for reply in [
+        Reply::Map(vec![(Reply::Null, mebibyte.clone()); 65]),
+        Reply::Set(vec![mebibyte; 65]),
+        Reply::Error("a".repeat(65 << 20).into()),
+        Reply::Simple("a".repeat(65 << 20).into()),
+    ] {
+        let client = cluster.write(1, "EVAL return 0");
+        let job = cluster.servers.get_mut(&1).unwrap().take_job().unwrap();
+        cluster.step(1, Event::Executed(job.run(&FixedReply(reply))));
+        cluster.pass(100);
+        // This error means that the reply was dropped at once, and not kept until the end of the request.
+        expect_errors(cluster.answer(client), "would write more than 67108864");
+    }
 }
 
 #[test]
