@@ -76,7 +76,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "cluster-tests",
-        "storage storage-tikv wire command-line kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv wire resp-server command-line kvstore-raft proto history test-support zk-prove",
     ),
     ("xtask", ""),
 ];

@@ -240,7 +240,7 @@ impl Replica {
         match self.clocks.steady {
             // The time of the log never goes back. If it is far ahead, continue from it, because TTLs would stand still otherwise.
             Some(clock) if clock.read(now) + MAX_SKEW_MS < applied_ms => {
-                self.clocks.steady = Some(SteadyClock::new(now, applied_ms))
+                self.clocks.steady = Some(SteadyClock::new(now, applied_ms));
             }
             Some(_) => {}
             None => self.start_steady_clock()?,

@@ -109,7 +109,7 @@ impl Director {
             let due = began.elapsed();
             match step.change {
                 Change::Begin { fault, on_leader } => {
-                    self.begin(step.number, fault, on_leader).await?
+                    self.begin(step.number, fault, on_leader).await?;
                 }
                 Change::End => self.end(step.number).await?,
             }

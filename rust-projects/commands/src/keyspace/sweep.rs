@@ -153,7 +153,7 @@ impl ExpiryEntry {
         let last = last.and_then(|entry| Some(Database::split(&entry)?.0));
         let mut lists: Vec<_> = Database::all()
             .take_while(|&database| database <= last.unwrap_or_default())
-            .flat_map(|database| ranges.clone().map(|times| (database, times)))
+            .flat_map(move |database| ranges.clone().map(|times| (database, times)))
             .map(|(database, times)| Self::within(reader, database, times).peekable())
             .collect();
         Ok(std::iter::from_fn(move || {
