@@ -100,7 +100,7 @@ pub fn log_filter(text: &str) -> Result<String, String> {
         part.contains(['=', ':', '[']) || LEVELS.contains(&part.to_ascii_lowercase().as_str())
     };
     match text.split(',').map(str::trim).find(|part| !is_valid(part)) {
-        None => Ok(text.to_owned()),
+        None => Ok(text.replace(' ', "")),
         Some(part) => Err(format!(
             "`{part}` is not a log level: expected error, warn, info, debug or trace, or MODULE=LEVEL"
         )),

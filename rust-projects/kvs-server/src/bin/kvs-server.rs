@@ -4,25 +4,28 @@ use std::io::{self, IsTerminal};
 use std::process::ExitCode;
 
 use kvs_server::server::{self, Args, Config};
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;
 
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
-    let filter = match EnvFilter::try_new(&args.log_level) {
+    let filter = match args.log_level.parse::<Targets>() {
         Ok(filter) => filter,
         Err(error) => {
             eprintln!("kvs-server: --log-level {}: {error}", args.log_level);
             return ExitCode::from(MISUSE);
         }
     };
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
+    let lines = tracing_subscriber::fmt::layer()
         .with_writer(io::stderr)
         .with_ansi(io::stderr().is_terminal())
-        .with_target(false)
+        .with_target(false);
+    tracing_subscriber::registry()
+        .with(filter)
+        .with(lines)
         .init();
     let config = match Config::new(&args) {
         Ok(config) => config,

@@ -11,7 +11,8 @@ use project_3::{KvStore, KvsEngine, KvsError, Server, SledKvsEngine};
 use storage::file::RealFs;
 use storage::{EngineKind, Identity};
 use tracing::info;
-use tracing_subscriber::EnvFilter;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::prelude::*;
 
 /// A key-value server over the data in the current directory, one connection at a time.
 #[derive(Parser)]
@@ -42,12 +43,15 @@ enum Error {
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
-    tracing_subscriber::fmt()
+    let filter = std::env::var("RUST_LOG")
+        .ok()
+        .and_then(|text| text.parse().ok());
+    let lines = tracing_subscriber::fmt::layer()
         .with_writer(io::stderr)
-        .with_ansi(io::stderr().is_terminal())
-        .with_env_filter(
-            EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new("info")),
-        )
+        .with_ansi(io::stderr().is_terminal());
+    tracing_subscriber::registry()
+        .with(lines)
+        .with(filter.unwrap_or(Targets::new().with_default(LevelFilter::INFO)))
         .init();
     let Err(error) = run(&arguments);
     eprintln!("error: {error}");
