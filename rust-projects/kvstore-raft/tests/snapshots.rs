@@ -128,7 +128,9 @@ fn snapshot_transfer_uses_bounded_memory_on_both_nodes() {
         pointer.exists().then_some(())
     });
     let all = LARGE_VALUES * LARGE_VALUE_BYTES;
-    let (sent, received) = (peak_bytes(leader) - before, peak_bytes(&receiver));
+    // Linux updates the peak only from time to time, so a later reading can be lower.
+    let sent = peak_bytes(leader).saturating_sub(before);
+    let received = peak_bytes(&receiver);
     eprintln!(
         "snapshot of {all} bytes: the sender needed {sent} bytes more, the receiver {received} bytes"
     );
@@ -168,4 +170,26 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
     assert!(format!("{refused:?}").contains("disk full"), "{refused:?}");
     assert_eq!(place.ask(3, &["FLUSHALL"]), Reply::OK);
     assert_eq!(place.ask(1, &["SET", "after", &value.repeat(3)]), Reply::OK);
+}
+
+#[test]
+fn old_state_is_deleted_if_a_snapshot_needs_its_space() {
+    let place = place(3, 3);
+    let Ok(_disk) = SmallDisk::mount(&place.data_dir(3), 32) else {
+        return test_support::skip("no small disk can be mounted");
+    };
+    let mut nodes: Vec<_> = (1..=3).map(|id| start(&place, id)).collect();
+    // The values take more than half of the disk.
+    let write_all = |id, value: &str| {
+        for key in 0..68 {
+            assert_eq!(place.ask(id, &["SET", &key.to_string(), value]), Reply::OK);
+        }
+    };
+    let [old, new] = ["o", "n"].map(|letter| letter.repeat(256 << 10));
+    write_all(3, &old);
+    nodes[2].terminate().unwrap();
+    write_all(1, &new);
+    nodes[2].restart().unwrap();
+    place.logs(3, "deleting the old state");
+    assert!(place.ask(3, &["GET", "0"]) == Reply::bulk(new));
 }

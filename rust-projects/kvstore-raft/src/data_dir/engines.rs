@@ -62,13 +62,11 @@ fn pointer(dir: &Path) -> PathBuf {
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let path = pointer(dir);
     if !files.exists(&path)? {
-        // The first engine is emptied only after the file was written. So in this case, the file was lost.
-        let is_lost = files.exists(&dir.join(name(1)))?
-            && !files.exists(&dir.join(name(0)).join("KEYPROOF"))?;
-        return if is_lost {
-            Err(StateError::NoName(path))
-        } else {
-            Ok(0)
+        // The first engine is emptied only after a switch. The file was lost then, and the engine in use must not be deleted as a leftover.
+        let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
+        return match has_engine(1)? && !has_engine(0)? {
+            true => Err(StateError::NoName(path)),
+            false => Ok(0),
         };
     }
     let text = files.read(&path)?;
@@ -433,6 +431,14 @@ mod tests {
         }
         let all = ["old", "new", "newer"].map(str::to_owned);
         assert_eq!(seen, all.into());
+    }
+
+    #[test]
+    fn engine_in_use_is_kept_if_its_pointer_is_missing() {
+        let files = FaultFs::new();
+        open(&files).unwrap().stage().unwrap().switch().unwrap();
+        files.remove(&pointer(Path::new(DIR))).unwrap();
+        assert!(matches!(open(&files), Err(StateError::NoName(_))));
     }
 
     #[test]

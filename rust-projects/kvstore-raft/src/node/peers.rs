@@ -496,7 +496,13 @@ impl Peer for Service {
         // Two snapshots at the same time would need twice the disk space.
         let _turn = self.turn.lock().await;
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
-        let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await?;
+        let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await;
+        let staged = staged.inspect_err(|status| {
+            if status.code() == tonic::Code::ResourceExhausted {
+                self.inbox
+                    .send(NodeRequest::NoSpaceForSnapshot(snapshot.last.index));
+            }
+        })?;
         match self.inbox.send(NodeRequest::Snapshot(envelope, staged)) {
             true => Ok(Response::new(pb::End {})),
             false => Err(stopped()),

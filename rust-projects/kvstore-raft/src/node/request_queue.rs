@@ -27,7 +27,6 @@ use wire::Reply;
 
 use super::keep_alive::Arrivals;
 use crate::base::metrics::{Consistency, Metrics};
-use crate::data_dir::engines::StateDirs;
 
 /// Limits on client requests that are not answered yet.
 const CLIENTS: Limit = Limit {
@@ -137,7 +136,9 @@ pub(crate) enum NodeRequest {
     /// The end of a peer's stream of messages.
     Disconnected(NodeId),
     /// Asks the node to stop for a repair if the engine in use has found damage.
-    CheckDamage(StateDirs),
+    CheckDamage,
+    /// The disk became full while the node received a snapshot whose last entry has this index.
+    NoSpaceForSnapshot(Index),
     /// A snapshot that a peer has sent completely.
     Snapshot(Envelope, ReceivedSnapshot),
     /// The end of a snapshot transfer to a peer; true if the snapshot was delivered.
@@ -278,6 +279,12 @@ impl RequestReceiver {
     /// Returns the next request, if there is one.
     pub(crate) fn try_next(&self) -> Option<NodeRequest> {
         self.0.queues().take()
+    }
+
+    /// Returns whether a request to stop the node is waiting.
+    pub(super) fn contains_stop(&self) -> bool {
+        let is_stop = |(request, _): &Item| matches!(request, NodeRequest::Stop);
+        self.0.queues().others.iter().any(is_stop)
     }
 
     /// Returns the next request. Waits up to `patience` for it.

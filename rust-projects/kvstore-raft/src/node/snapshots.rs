@@ -130,6 +130,9 @@ async fn on_disk<T: Send + 'static>(
     let done = done.map_err(|error| Status::internal(error.to_string()))?;
     done.map_err(|error| match error {
         MachineError::Snapshot(_) => Status::data_loss(error.to_string()),
+        MachineError::Engine(storage::Error::DiskFull { .. }) => {
+            Status::resource_exhausted(error.to_string())
+        }
         _ => Status::internal(error.to_string()),
     })
 }

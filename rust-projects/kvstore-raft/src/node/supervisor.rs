@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use raft::{Index, NodeId};
 use replica::{Settings, Stop};
 use tokio::runtime::Handle;
-use tonic::Status;
+use tonic::{Code, Status};
 
 use super::cluster_state::{Leadership, Shared};
 use super::peers::{Peers, client};
@@ -43,17 +43,22 @@ impl Supervisor {
     pub(crate) fn run(self) -> Result<Stop, NodeError> {
         loop {
             let error = match self.run_replica() {
-                Err(error) if error.is_damaged_state() => error,
+                Err(error) if error.needs_new_state() => error,
                 ended => return ended,
             };
-            tracing::error!(%error, "the state of this node is damaged; asking the other nodes for a copy");
+            tracing::error!(%error, "asking the other nodes for a copy of the state");
             let standing = self.shared.look().standing.clone();
             self.shared.stand(Leadership {
                 leader: None,
                 ..standing
             });
             // The node can continue with damage that no command has run into.
-            if !self.repair()? && !matches!(error, NodeError::FoundDamage(_)) {
+            let is_usable = matches!(error, NodeError::FoundDamage(_));
+            let is_repaired = self.repair(is_usable)?;
+            if self.incoming.contains_stop() {
+                return Ok(Stop::Asked);
+            }
+            if !is_repaired && !is_usable && !matches!(error, NodeError::NoSpaceForSnapshot) {
                 return Err(error);
             }
         }
@@ -83,28 +88,40 @@ impl Supervisor {
     }
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.
-    fn repair(&self) -> Result<bool, NodeError> {
+    ///
+    /// If the snapshot does not fit beside the old state, deletes the old state first, unless it `is_usable`. The repair then has no time limit.
+    fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let min_index = compacted_index(&self.config.data_dir, self.config.segment_bytes)?;
-        let (peers, began) = (self.peer_addresses(), Instant::now());
-        while !peers.is_empty() && began.elapsed() < REPAIR_TIMEOUT {
-            for (&peer, address) in &peers {
-                match Handle::current().block_on(self.fetch(address, min_index)) {
-                    Ok(snapshot) => {
-                        snapshot.replace_state()?;
-                        tracing::warn!(
-                            peer,
-                            "repaired the state with a copy from another node; check the disk of this node"
-                        );
-                        return Ok(true);
-                    }
-                    Err(status) => tracing::warn!(
+        let (began, mut is_deleted) = (Instant::now(), false);
+        for (&peer, address) in self.peer_addresses().iter().cycle() {
+            let status = match Handle::current().block_on(self.fetch(address, min_index)) {
+                Ok(snapshot) => {
+                    snapshot.replace_state()?;
+                    tracing::warn!(
                         peer,
-                        reason = status.message(),
-                        "did not get a copy of the state"
-                    ),
+                        "repaired the state with a copy from another node; check the disk of this node"
+                    );
+                    return Ok(true);
                 }
-            }
+                Err(status) => status,
+            };
+            tracing::warn!(
+                peer,
+                reason = status.message(),
+                "did not get a copy of the state"
+            );
             std::thread::sleep(PAUSE);
+            if status.code() == Code::ResourceExhausted && !is_usable && !is_deleted {
+                tracing::warn!("deleting the old state to make space for the copy");
+                is_deleted = self
+                    .states
+                    .stage()
+                    .and_then(replica::Staging::switch)
+                    .is_ok();
+            }
+            if self.incoming.contains_stop() || (!is_deleted && began.elapsed() > REPAIR_TIMEOUT) {
+                break;
+            }
         }
         tracing::error!(
             "cannot repair the state: start another node of the cluster, or restore a backup"
@@ -143,7 +160,7 @@ pub(crate) async fn report_damage(states: StateDirs, inbox: NodeHandle) {
     loop {
         tokio::time::sleep(PAUSE).await;
         if states.damage().is_some() {
-            inbox.send(NodeRequest::CheckDamage(states.clone()));
+            inbox.send(NodeRequest::CheckDamage);
             tokio::time::sleep(REPAIR_INTERVAL).await;
         }
     }

@@ -58,6 +58,9 @@ pub enum NodeError {
     /// Scrubbing or compaction has found a damaged file of the state machine.
     #[error(transparent)]
     FoundDamage(storage::Error),
+    /// The state is outdated, and the disk has no space for the leader's snapshot beside it.
+    #[error("the disk has no space for the leader's snapshot beside the old state")]
+    NoSpaceForSnapshot,
     /// The log or the state machine cannot be opened.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -67,19 +70,21 @@ pub enum NodeError {
 }
 
 impl NodeError {
-    /// Returns whether a file of the state machine is damaged. A copy from another node repairs this.
-    pub(super) fn is_damaged_state(&self) -> bool {
-        let error = match self {
-            Self::Engine(error) | Self::FoundDamage(error) => error,
-            Self::Machine(error) | Self::DataDir(DataDirError::Open(OpenError::Machine(error))) => {
-                match error {
+    /// Returns whether the state is damaged, missing or outdated. A copy from another node repairs this.
+    pub(super) fn needs_new_state(&self) -> bool {
+        let error =
+            match self {
+                Self::NoSpaceForSnapshot
+                | Self::DataDir(DataDirError::Open(OpenError::Gap { .. })) => return true,
+                Self::Engine(error) | Self::FoundDamage(error) => error,
+                Self::Machine(error)
+                | Self::DataDir(DataDirError::Open(OpenError::Machine(error))) => match error {
                     MachineError::Engine(error)
                     | MachineError::Command(commands::Error::Storage(error)) => error,
                     _ => return false,
-                }
-            }
-            _ => return false,
-        };
+                },
+                _ => return false,
+            };
         matches!(error, storage::Error::Corrupt { .. })
     }
 }
@@ -265,7 +270,8 @@ impl Node {
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
                 NodeRequest::Disconnected(peer) => self.disconnected(peer)?,
-                NodeRequest::CheckDamage(states) => check_damage(&states)?,
+                NodeRequest::CheckDamage => check_damage(&self.states)?,
+                NodeRequest::NoSpaceForSnapshot(index) => self.require_entry(index)?,
                 NodeRequest::Snapshot(envelope, staged) => {
                     self.step(Event::Snapshot(envelope, staged))?;
                 }
@@ -297,6 +303,14 @@ impl Node {
             self.step(Event::Decided(decided))?;
         }
         Ok(())
+    }
+
+    /// Stops the replica for a repair if it still needs the snapshot that ends at `index`.
+    fn require_entry(&self, index: Index) -> Result<(), NodeError> {
+        match self.replica.core().committed() < index {
+            true => Err(NodeError::NoSpaceForSnapshot),
+            false => Ok(()),
+        }
     }
 
     fn disconnected(&mut self, peer: NodeId) -> Result<(), NodeError> {
