@@ -59,7 +59,7 @@ impl StoreTime {
         Self { offset_ms, ..self }
     }
 
-    /// Returns the time at which a store continues that has stopped at this time. The wall clock shows how long the store was stopped. If the wall
+    /// Returns the time after a restart; `self` is the time at which the store stopped. The wall clock shows how long the store was stopped. If the wall
     /// clock was set back, only the offset changes.
     #[must_use]
     pub fn resume(mut self, wall_ms: u64) -> Self {

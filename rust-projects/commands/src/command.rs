@@ -292,7 +292,8 @@ impl<'a> Command<'a> {
             )
     }
 
-    /// Returns true for MSET, and for SET without options. What these commands read depends on the [`crate::LocalState`] of the server.
+    /// Returns true for a *blind write*, whose reply does not depend on the old value: MSET, or SET without options. Whether it reads the old value
+    /// depends on the [`crate::LocalState`] of the server.
     pub fn is_blind(&self) -> bool {
         matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
     }

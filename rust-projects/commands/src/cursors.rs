@@ -15,7 +15,7 @@ use crate::local::hash;
 
 /// Maximum memory for remembered cursors, in bytes. The oldest cursors are dropped first.
 const MAX_BYTES: usize = 8 << 20;
-/// Number of bytes that each key counts in addition to its length, for both limits.
+/// Number of bytes that each key counts in addition to its length, towards `MAX_BYTES` and `SEARCH_BYTES`.
 const KEY_COST_BYTES: usize = 128;
 /// Size of the keys after which a search pauses until the client's next SCAN, in bytes. This is about 30,000 short keys.
 const SEARCH_BYTES: usize = 4 << 20;
@@ -71,7 +71,8 @@ impl Cursors {
         Ok(rest)
     }
 
-    /// Searches after the server's last cursor. The key is there if a client sends the requests of one scan to several nodes in turn.
+    /// Searches the keys that follow the last cursor that this server returned. This succeeds if a client sends the requests of one scan to several
+    /// nodes in turn.
     fn search_after_latest(
         &self,
         reader: &dyn Reader,

@@ -11,7 +11,7 @@ use crate::keyspace::{self, ExpiryEntry, Head};
 use crate::recency::Recency;
 use crate::{Database, Result};
 
-/// Number of bytes that an eviction may free in addition to twice the recent writes. So a lower limit is reached in many short steps.
+/// One eviction tries to free at most this many bytes plus twice the size of the recent writes. So data far above the limit shrinks in many short steps.
 const STEP_BYTES: u64 = 256 << 10;
 /// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must fit into a log entry.
 const MAX_KEYS_BYTES: usize = 4 << 20;
@@ -54,7 +54,8 @@ pub struct MemoryLimit {
 /// The keys to remove because of the memory limit.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Eviction {
-    /// The engine key of a head or of an expiry entry, for each key. In the second case, the key stays if its expiry has changed meanwhile.
+    /// For each key to remove, the engine key of its head or of its expiry entry. A key that is given by its expiry entry stays if its expiry has
+    /// changed meanwhile.
     pub victims: Vec<Bytes>,
     /// True if the data remains too large, and the policy allows no further removal. This is the new value of [`crate::Context::is_full`].
     pub is_full: bool,

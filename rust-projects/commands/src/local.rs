@@ -52,8 +52,8 @@ impl LocalState {
         Ok(state)
     }
 
-    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another state. With a
-    /// memory limit, it must call it for all changes.
+    /// Records changes of the data. The server must call it before the next command, for all changes that were computed with another `LocalState`. With a
+    /// memory limit, the server must record all changes.
     pub fn record(&self, ops: &[Op]) {
         if let Some(evictor) = self.evictor.get() {
             lock(evictor).record(ops);

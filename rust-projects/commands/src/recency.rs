@@ -74,7 +74,7 @@ impl Recency {
         }
     }
 
-    /// Returns the latest of the keys that were read since the last call, in the order of their use.
+    /// Returns the keys that were read since the last call, in the order of their use. Above `MAX_READS_BYTES`, the oldest ones are left out.
     pub(crate) fn take_reads(&mut self) -> Vec<Bytes> {
         let first = std::mem::replace(&mut self.reported, self.uses) + 1;
         let (mut keys, mut bytes) = (Vec::new(), 0);
@@ -95,7 +95,7 @@ impl Recency {
         reader: &'a dyn Reader,
     ) -> impl Iterator<Item = Result<Bytes>> {
         let mut stored = stored_from(reader, self.first_unused.clone());
-        // No head has this key, or a later one.
+        // This key sorts after the keys of all heads.
         let end = Bytes::from_static(&[u8::MAX]);
         let mut next_start = Some(&mut self.first_unused);
         let last_use = &self.last_use;

@@ -151,7 +151,8 @@ pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -
             return Ok(Reply::Integer(0));
         }
     }
-    // The reads of this command count towards the limits of a replica, so they must not depend on the filter of one server.
+    // The reads of this command count towards the limits of a replica, so they must not depend on the Bloom filter in `LocalState`, which differs
+    // between servers.
     set_all(pairs, context, batch, context.version > Version::V0_1)?;
     Ok(Reply::Integer(1))
 }

@@ -212,7 +212,7 @@ fn readonly_command_enables_stale_reads_for_the_session() {
 }
 
 #[test]
-fn cluster_of_version_0_1_never_gets_a_select_for_its_log() {
+fn select_never_enters_the_log_at_version_0_1() {
     let host = TestHost {
         is_replicated: true,
         version: Some(commands::Version::V0_1),

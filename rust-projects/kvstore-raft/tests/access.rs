@@ -279,7 +279,7 @@ async fn tikv_clients_do_not_get_around_the_password() {
 }
 
 #[tokio::test]
-async fn refusal_over_http2_keeps_no_body_in_memory() {
+async fn http2_refusal_has_an_empty_body() {
     let place = place(1, 1);
     let _node = place.start(1);
     place.ask(1, &["PING"]);

@@ -51,7 +51,7 @@ fn scripts_and_watches_outlive_the_leader() {
     }
     call(&mut clients[2], &["UNWATCH"]);
     nodes.remove(dead - 1).kill();
-    // This changes another key, because it is in database 0.
+    // This SET uses database 0, so it does not change the watched key in database 1.
     assert_eq!(place.ask(alive, &["SET", "n", "10"]), Reply::OK);
     let replies = clients.map(|mut client| {
         call(&mut client, &["MULTI"]);

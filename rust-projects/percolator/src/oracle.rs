@@ -34,7 +34,7 @@ use crate::{LOGICAL_BITS, Timestamp};
 pub const WINDOW_MS: u64 = 3000;
 /// Minimum length of a window, in milliseconds. Windows are short while the oracle is ahead of the clock, because each restart skips the rest of one.
 const MIN_WINDOW_MS: u64 = 40;
-/// An oracle that is ahead of the clock loses one millisecond in this many.
+/// While the oracle is ahead of the clock, the clock catches up by 1 ms in each period of this many milliseconds.
 const CATCH_UP_MS: u64 = 100;
 /// Large requests can move the timestamps at most this many milliseconds ahead of the oracle's time.
 const MAX_BORROWED_MS: u64 = 20;
@@ -184,7 +184,8 @@ impl Oracle {
 
     /// Returns the end of a new window for timestamps from `physical_ms` on, or `None` if it does not fit into a timestamp.
     fn window_end_ms(&self, now_ms: u64, physical_ms: u64) -> Option<u64> {
-        // Ahead of the clock, reserve only as much time as this oracle has lost. Otherwise each restart would move the timestamps further ahead.
+        // While the oracle is ahead of the clock, reserve only as much time as the clock has caught up. Otherwise each restart would move the
+        // timestamps further ahead.
         let length_ms = (self.age_ms(now_ms) / CATCH_UP_MS).clamp(MIN_WINDOW_MS, WINDOW_MS);
         let end_ms = now_ms
             .checked_add(WINDOW_MS)?

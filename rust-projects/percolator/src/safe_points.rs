@@ -261,7 +261,7 @@ mod tests {
     }
 
     #[test]
-    fn name_number_and_lifetime_of_services_are_limited() {
+    fn services_have_limits_on_name_length_count_and_ttl() {
         let mut points = SafePoints::new();
         points.admit("", 0).unwrap_err();
         points

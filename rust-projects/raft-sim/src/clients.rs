@@ -23,7 +23,7 @@ const MAX_STATES: usize = 50_000;
 const INCREMENT_SCRIPT: &str =
     "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
 
-/// The request that a client has sent last, of the three that increment a counter with WATCH.
+/// The request that the client has sent last. An increment with WATCH consists of three requests.
 #[derive(Clone, Copy, Debug)]
 enum WatchStage {
     Watch,

@@ -76,7 +76,7 @@ impl ExpiryClient {
         Ok(())
     }
 
-    /// Notes whether a leader needs the wall clocks to learn the time. Must be called after each step of the cluster.
+    /// Pauses the checks if a leader must learn the time from wall clocks that may be wrong. Must be called after each step of the cluster.
     pub(crate) fn watch(&mut self, cluster: &Cluster) {
         let jumps = [Sometimes::WallJumpedAhead, Sometimes::WallJumpedBack];
         let mut replicas = cluster.ids().filter_map(|id| cluster.replica(id));

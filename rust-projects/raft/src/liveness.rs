@@ -1,4 +1,4 @@
-//! Hints of the transport about whether another server is running. They change only when timeouts end, so a wrong hint cannot violate safety.
+//! Hints of the transport about whether another server is running. Hints only lengthen or shorten timeouts, so a wrong hint cannot violate safety.
 //!
 //! Without hints, one election timeout must be short enough to replace a dead leader quickly, and long enough to tolerate a busy one.
 

@@ -30,7 +30,7 @@ const START_INTERVAL: Duration = Duration::from_millis(50);
 const REPORT_LIFETIME: Duration = Duration::from_secs(3);
 /// Time without a reply after which a server counts as silent.
 const MAX_SILENCE: Duration = Duration::from_secs(5);
-/// A later wall clock counts as this time, which is in the year 3084.
+/// Upper limit for the time of a wall clock, in the year 3084. Later times are reduced to it.
 const MAX_TIME_MS: u64 = 1 << 45;
 
 /// A message between two servers about the time.
@@ -298,7 +298,8 @@ impl Replica {
         Ok(())
     }
 
-    /// On the leader, handles a wall clock that has been different for [`JUMP_DELAY`]: the clocks of a majority, or the leader's own clock.
+    /// On the leader, handles wall clocks that have differed from the cluster's Unix time for [`JUMP_DELAY`]: the clocks of a majority, or the
+    /// leader's own clock.
     fn compare_wall_clocks(&mut self) -> Result<(), MachineError> {
         let agreed = self.median_wall_ms().filter(|&ms| self.majority_shows(ms));
         let (Some(wall_ms), Some(time), true) = (agreed, self.time(), self.is_leader()) else {

@@ -188,7 +188,8 @@ pub(crate) fn apply(
             false if is_answered => &by_reads,
             false => continue,
         };
-        // The reads of blind writes have no limit, so a refused one must not read the same old value again and again.
+        // After one blind write (plain SET or MSET) was too large, refuse later ones without executing them. Their reads have no limit, so they could
+        // read the same old value again and again.
         if refuses_blind && command.is_blind() {
             replies.push(too_large("write", bounds.written));
             continue;
@@ -383,7 +384,7 @@ impl Budget {
 struct Metered<'a> {
     reader: &'a dyn Reader,
     budget: &'a Budget,
-    /// If present, scans of keys count here and have no limit, so that KEYS works with many keys.
+    /// If present, scans of keys are added to this counter instead of `budget`. They then have no limit, so that KEYS works with many keys.
     scanned: Option<&'a AtomicUsize>,
     /// If present: the time of the read, and the value for [`Decided::expired_from_ms`].
     expired: Option<(StoreTime, &'a AtomicU64)>,

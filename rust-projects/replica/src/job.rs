@@ -1,4 +1,4 @@
-//! Executes scripts and watched transactions on a snapshot of the leader's state. `scripts` decides when.
+//! Executes scripts and watched transactions on a snapshot of the leader's state. The module `scripts` decides when they run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;

@@ -95,7 +95,7 @@ enum Goal {
     Applied(LogId),
     /// The server with this id is the leader.
     Leads(NodeId),
-    /// Enough servers have answered a later round of heartbeats than this one. The change is proposed only then, because a server that answered
+    /// Enough servers have answered a round of heartbeats after the given round. The change is proposed only then, because a server that answered
     /// earlier may have died since.
     Answered(Change, u64),
 }

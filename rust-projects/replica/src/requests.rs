@@ -2,7 +2,7 @@
 //!
 //! A leader proposes the requests of its clients. A follower forwards them to the leader. Both try again when the leader changes, or when a request
 //! is not answered in time. So the log may contain a request several times; sessions ensure that it is applied once. The server that received the
-//! request applies it like all others and computes the reply itself, so replies are not sent between servers. `scripts` is the exception.
+//! request applies it like all others and computes the reply itself, so replies are not sent between servers. The module `scripts` describes the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
 

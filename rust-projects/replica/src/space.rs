@@ -31,7 +31,7 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 /// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
-/// Amount of disk space, in bytes, that is too small to shorten the log or to change the leader for it.
+/// A small amount of disk space, in bytes. Less room counts as scarce, and a smaller gain is not worth trimming an idle log or changing the leader.
 const SMALL_BYTES: u64 = 1 << 20;
 
 /// A measurement of a server's disk. All numbers are bytes.
@@ -143,7 +143,7 @@ impl Replica {
         let room = |node| match self.core.progress().find(|peer| peer.node == node) {
             _ if node == self.core.id() => self.room(),
             Some(peer) if self.now.time < peer.heard + REPORT_LIFETIME => self.disks.room_of(node),
-            // A server that does not answer cannot make up for a full disk.
+            // A server that does not answer counts like the server with the least room.
             _ => least,
         };
         self.core.configuration().1.quorum(room).unwrap_or(least)
@@ -320,7 +320,7 @@ impl Replica {
         if now < due {
             return;
         }
-        // The newest entries stay until the next time: this server may become the leader of a follower that lacks them.
+        // Entries that were applied since the last trim stay until the next trim: this server may become the leader of a follower that lacks them.
         self.disks.next_trim = (now + self.settings.retry, self.machine.applied().index);
         let is_scarce = self.cluster_room() < SMALL_BYTES.max(space.log_bytes / 2);
         let is_wasteful = now >= self.disks.busy.0 + IDLE_TIME

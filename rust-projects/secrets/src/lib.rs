@@ -101,7 +101,7 @@ fn is_mounted_read_only(file: &File) -> bool {
     fstatvfs(file).is_ok_and(|mount| mount.f_flag.contains(StatVfsMountFlags::RDONLY))
 }
 
-/// Returns true if only its owner can enter one of the directories above the file. Follows symbolic links.
+/// Returns true if a directory above the file is accessible only to that directory's owner. Follows symbolic links.
 fn is_in_private_directory(path: &Path) -> bool {
     let is_private = |dir: &Path| {
         dir.metadata()

@@ -83,7 +83,7 @@ impl Kind {
     /// Returns the maximum duration of a fault of this kind, in milliseconds.
     fn longest_ms(self) -> u64 {
         match self {
-            // Nodes ignore a wrong clock for some seconds, and have reserved disk space.
+            // Nodes ignore a wrong clock for some seconds, and a full disk still has a reserve. So these faults must last longer.
             Self::ClockJump | Self::AllClocksJump | Self::AllDisksFull => 12_000,
             _ => 5000,
         }

@@ -55,7 +55,7 @@ pub(crate) async fn send_expensive(shared: Arc<Shared>) {
     }
 }
 
-/// A key with a TTL, and the times between which the cluster has set it.
+/// A key with a TTL, and the times at which its SET was sent and answered.
 pub(crate) struct ExpiringKey {
     name: String,
     sent: Instant,

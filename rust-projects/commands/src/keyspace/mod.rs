@@ -157,7 +157,7 @@ impl Summary {
 pub struct KeyCount {
     /// The database that was counted.
     pub database: Database,
-    /// Number of keys. If more than 100 expired keys wait for their removal, the others of them are included.
+    /// Number of stored keys minus the expired ones. At most 100 expired keys are subtracted.
     pub keys: u64,
     /// Number of keys with an expiry. Outdated expiry entries of version 0.1 are included.
     pub expiring: u64,

@@ -112,7 +112,7 @@ impl Session {
         Reply::Push(vec![kind, name, Reply::Integer(count)])
     }
 
-    /// Returns the reply to a command that is not executed as usual, because a subscriber with RESP2 cannot tell its reply from a message.
+    /// Returns the special reply for a subscriber with RESP2, which cannot tell normal replies from messages; `None` if the command is executed as usual.
     pub(super) fn reply_to_subscriber(&self, command: &Command<'_>) -> Option<Reply> {
         if !self.is_subscribed() || self.protocol == Protocol::Resp3 {
             return None;

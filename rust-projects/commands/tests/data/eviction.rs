@@ -105,7 +105,7 @@ fn volatile_ttl_evicts_only_keys_with_an_expiry() {
 }
 
 #[test]
-fn chosen_key_stays_if_it_has_lost_its_expiry() {
+fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
     let store = &mut Store::new();
     run(store, "MSET a V b V c V, SET d V EX 9");
     limit(store, Policy::VolatileTtl);

@@ -20,7 +20,7 @@
 //!
 //! # Limits
 //!
-//! Such a program can test guesses of the token against the proof that it receives, so the token must be random. Nodes of release 0.1 know
+//! A program on a node's port can test guesses of the token against the proof that it receives, so the token must be random. Nodes of release 0.1 know
 //! no proofs: see [`Authenticator::allow_old_nodes`].
 
 use std::error::Error;
@@ -188,7 +188,8 @@ impl Authenticator {
             .chunks(PROOF_BYTES)
             .find_map(|proof| session.find_token(tokens, CLIENT, proof));
         let reply = token.map_or(vec![0; PROOF_BYTES], |token| session.proof(token, SERVER));
-        // A wrong token must be reported even if the client has disconnected. Otherwise, the next write fails too.
+        // Ignore a failed write, so that a wrong token is reported even if the client has disconnected. If the token is right, the next write reports
+        // the broken connection.
         let _ = send(stream, &reply).await;
         Ok(token.is_some())
     }

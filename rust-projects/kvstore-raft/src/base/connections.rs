@@ -49,7 +49,7 @@ struct Open {
 }
 
 impl Open {
-    /// Closes the oldest pending connection of the IP address that has the most. So a flood from one machine closes only its own connections.
+    /// Finds the IP address with the most pending connections, and closes the oldest of them. So a flood from one machine closes only its own connections.
     fn make_room(&mut self) {
         let mut by_address = BTreeMap::<IpAddr, (usize, Reverse<usize>)>::new();
         for (index, connection) in self.pending.iter().enumerate() {

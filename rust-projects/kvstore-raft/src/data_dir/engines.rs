@@ -62,7 +62,8 @@ fn pointer(dir: &Path) -> PathBuf {
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let path = pointer(dir);
     if !files.exists(&path)? {
-        // The first engine is emptied only after a switch. The file was lost then, and the engine in use must not be deleted as a leftover.
+        // A switch of engines writes the file STATE before it empties engine 0. So if only engine 1 exists, STATE was lost, and engine 1 must not be
+        // deleted as a leftover.
         let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
         return match has_engine(1)? && !has_engine(0)? {
             true => Err(StateError::NoName(path)),
@@ -329,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn lost_name_of_the_engine_in_use_deletes_no_data() {
+    fn missing_state_file_is_an_error_and_deletes_no_data() {
         let dir = tempfile::tempdir().unwrap();
         let open = || {
             StateDirs::open(

@@ -291,7 +291,7 @@ impl ClientHandler {
         self.session.is_authenticated() || !self.host.requires_password()
     }
 
-    /// Finds out whether the cluster has more than one database. Asks the leader only if the state of this node says no: it may be outdated.
+    /// Finds out whether the cluster has more than one database. If this node's state is at version 0.1, it may be outdated, so the leader is asked too.
     async fn learn_version(&mut self) {
         for kind in [Consistency::StaleRead, self.kind(false)] {
             if self.is_allowed() && self.host.version == Version::V0_1 {

@@ -218,7 +218,7 @@ fn replies_do_not_count_as_read_at_version_0_1() {
     assert_eq!(effects.read_bytes, 0);
 }
 
-/// A restart removes the key from the server's filter, so only the other server reads the old value for SET.
+/// A restart removes the key from the Bloom filter in `LocalState`, so only the server that does not restart reads the old value for SET.
 #[test]
 fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
     let hashes = [false, true].map(|restarts| {

@@ -158,7 +158,7 @@ fn one_fast_monotonic_clock_does_not_shorten_ttls() {
 }
 
 #[test]
-fn idle_time_counts_after_a_restart_with_earlier_clocks() {
+fn restart_with_clocks_set_back_does_not_reset_ttls() {
     let mut cluster = with_lock();
     cluster.pass(11_000);
     set_all_clocks(&mut cluster, -HOUR_MS);

@@ -465,7 +465,7 @@ impl EngineInner {
             Some(_) => Purpose::Essential,
             None => work.purpose(),
         };
-        // The reserve gets free space first.
+        // Refill the reserve before this write takes free space.
         let resized = self.resize_reserve();
         if purpose == Purpose::Growth {
             resized?;
