@@ -69,6 +69,7 @@ impl Place {
             .map(|peer| (peer as u64, self.peer_addr(peer).to_string()))
             .collect();
         let config = Config {
+            advertise_addr: None,
             cluster: None,
             id: id as u64,
             data_dir,
