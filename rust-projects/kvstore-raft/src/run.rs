@@ -139,7 +139,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
     let pages = http::pages(inbox.clone(), config.election_timeout);
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
-    let (mut limits, peer_memory) = (config.clients, config.clients.max_memory_bytes() / 4);
+    let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);
     limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
     let gate = peer_gate(peer, pages.clone(), &guard, connections.peers, peer_memory);
     services.spawn(gate.serve(peer_listener));

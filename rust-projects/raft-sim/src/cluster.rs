@@ -72,6 +72,7 @@ pub enum Notification {
 
 /// An event in the queue.
 #[derive(Debug)]
+#[allow(clippy::large_enum_variant, reason = "the queue holds few events")]
 pub(crate) enum ScheduledEvent {
     Tick(NodeId),
     Deliver {

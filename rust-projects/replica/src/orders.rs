@@ -294,12 +294,12 @@ impl Replica {
         };
         match (input, change) {
             _ if !self.is_leader() => {
-                self.refuse(order.client, Refused::NotLeader(self.core.leader()))
+                self.refuse(order.client, Refused::NotLeader(self.core.leader()));
             }
             (Ok(input), Change::Promote(_)) => self.order(order.client, input)?,
             (Ok(input), Change::Remove(node)) => self.remove(order.client, node, input)?,
             (Err(MembershipError::NoMajority { .. }), _) if self.now.time < order.given_up => {
-                self.orders.push(order)
+                self.orders.push(order);
             }
             (Err(why), _) => self.decline(order.client, why),
         }
@@ -364,7 +364,7 @@ impl Replica {
             match (self.outcome(&order), &order.goal) {
                 (Some(answer), _) => self.actions.answers.push((order.client, answer)),
                 (None, &Goal::Answered(change, round)) => {
-                    self.continue_change(order, change, round)?
+                    self.continue_change(order, change, round)?;
                 }
                 (None, _) => self.orders.push(order),
             }

@@ -142,9 +142,9 @@ impl Clients {
         let before = self.stats.memory_bytes.load(Ordering::Relaxed);
         let after = before - old + new;
         self.stats.memory_bytes.store(after, Ordering::SeqCst);
-        if after > self.config.options.max_memory_bytes() {
+        if after > self.config.options.client_memory_bytes() {
             self.evict(list);
-        } else if before > self.config.options.max_memory_bytes() {
+        } else if before > self.config.options.client_memory_bytes() {
             self.memory_freed.notify_waiters();
         }
     }
@@ -157,7 +157,7 @@ impl Clients {
             .collect();
         open.sort_by_key(|entry| (!entry.is_authenticated, entry.client.memory_bytes()));
         let mut used: usize = open.iter().map(|entry| entry.client.memory_bytes()).sum();
-        while used > self.config.options.max_memory_bytes()
+        while used > self.config.options.client_memory_bytes()
             && let Some(entry) = open.pop()
         {
             let bytes = entry.client.memory_bytes();
@@ -242,7 +242,7 @@ impl Client {
     /// Returns true while all connections together use more memory than the budget allows.
     pub fn is_budget_exceeded(&self) -> bool {
         self.clients.stats.memory_bytes.load(Ordering::SeqCst)
-            > self.clients.config.options.max_memory_bytes()
+            > self.clients.config.options.client_memory_bytes()
     }
 
     /// Waits until the memory of all connections fits into the budget.

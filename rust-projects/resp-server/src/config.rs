@@ -39,7 +39,7 @@ impl Default for ClientOptions {
 
 impl ClientOptions {
     /// Returns the memory budget of all connections together, in bytes.
-    pub fn max_memory_bytes(&self) -> usize {
+    pub fn client_memory_bytes(&self) -> usize {
         (self.max_client_memory_mib as usize).saturating_mul(1 << 20)
     }
 

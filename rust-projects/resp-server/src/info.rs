@@ -174,7 +174,7 @@ impl Clients {
             ("maxclients", config.max_connections.to_string()),
             (
                 "maxmemory-clients",
-                config.options.max_memory_bytes().to_string(),
+                config.options.client_memory_bytes().to_string(),
             ),
             ("maxmemory", config.options.max_memory.to_string()),
             (

@@ -223,7 +223,7 @@ impl Config {
     /// Returns the maximum size of a request or a reply in bytes: half of the memory budget, because the server needs a copy of each message. A
     /// further MiB leaves space for the key of a value of this size.
     pub(crate) fn max_message_bytes(&self) -> usize {
-        self.clients.max_memory_bytes() / 2 + (1 << 20)
+        self.clients.client_memory_bytes() / 2 + (1 << 20)
     }
 }
 

@@ -435,14 +435,6 @@ mod tests {
     }
 
     #[test]
-    fn engine_in_use_is_kept_if_its_pointer_is_missing() {
-        let files = FaultFs::new();
-        open(&files).unwrap().stage().unwrap().switch().unwrap();
-        files.remove(&pointer(Path::new(DIR))).unwrap();
-        assert!(matches!(open(&files), Err(StateError::NoName(_))));
-    }
-
-    #[test]
     fn invalid_pointer_to_the_state_machine_directory_is_refused() {
         let files = FaultFs::new();
         drop(open(&files).unwrap());

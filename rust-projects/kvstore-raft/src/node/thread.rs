@@ -284,7 +284,7 @@ impl Node {
                 }
                 // The receiver of a status, report or export may have given up.
                 NodeRequest::Status(answer) => {
-                    drop(answer.send((self.status(), self.data_status())))
+                    drop(answer.send((self.status(), self.data_status())));
                 }
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
