@@ -10,6 +10,10 @@ use tokio::runtime::Runtime;
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
+/// One thread allocates a request, and another thread frees it. The allocator of glibc is slow at this.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
 
