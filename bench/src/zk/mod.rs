@@ -305,7 +305,7 @@ impl<'a> Place<'a> {
         Ok(())
     }
 
-    /// Measures the computation of the mixer's witness with circom's program, which either snarkjs or our own code runs.
+    /// Measures how long the mixer's witness program takes. `side` selects whether snarkjs or our own code runs this program.
     fn circom_witness(&self, run: usize, side: Side) -> Result<Figures> {
         let repeats = self.repeats(Circuit::Mixer);
         let snarkjs = self.snarkjs.as_deref();

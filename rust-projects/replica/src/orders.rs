@@ -281,7 +281,7 @@ impl Replica {
         Ok(Input::Change { voters, learners })
     }
 
-    /// Proposes `change`, refuses it, or waits for more answers to the heartbeats after `round`.
+    /// Proposes or refuses `change`. Keeps it waiting while too few voters have answered a heartbeat that is newer than `round`.
     fn continue_change(
         &mut self,
         order: Pending,

@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn incarnation_from_a_backup_does_not_reveal_a_share() {
+    fn caller_with_only_a_backup_gets_no_share_of_the_token() {
         let (mut one, thief) = (founding(1), founding(2));
         one.identity.cluster = Some(9);
         one.identity.founders = [(2, thief.identity.incarnation)].into();

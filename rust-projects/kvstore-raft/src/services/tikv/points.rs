@@ -29,7 +29,7 @@ impl Store {
         safe_points(self.lead().await?.engine.latest())
     }
 
-    /// Changes the safe points. The change completes even if the client cancels the request, because the next change must see it.
+    /// Changes the safe points under a lock. Keeps the lock until the write is applied, even if the client cancels the request.
     ///
     /// # Errors
     /// [`Failure`]: nothing was changed, or the outcome is unknown.
