@@ -1,7 +1,7 @@
 //! The keys that clients watch between WATCH and EXEC.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use storage::Op;
@@ -18,6 +18,8 @@ const MAX_WATCHED_BYTES: usize = 8 << 20;
 pub struct WatchTable {
     /// The watched keys, each as the engine key of its value.
     keys: BTreeMap<Bytes, WatchedKey>,
+    /// The watched keys that no range deletion has covered since their latest WATCH. So a repeated FLUSHDB does not visit all watched keys again.
+    not_flushed: BTreeSet<Bytes>,
     /// Number of batches recorded so far. It serves as the time of a change.
     changes: u64,
 }
@@ -52,8 +54,11 @@ impl WatchTable {
                 }
                 Op::DeleteRange { range } if range.is_empty() => {}
                 Op::DeleteRange { range } => {
-                    for (_, watched) in self.keys.range_mut::<[u8], _>(range.as_slices()) {
-                        watched.changed_at = self.changes;
+                    let bounds = (range.start.as_ref(), range.end.as_ref());
+                    for key in self.not_flushed.extract_if(bounds, |_| true) {
+                        self.keys
+                            .entry(key)
+                            .and_modify(|watched| watched.changed_at = self.changes);
                     }
                 }
             }
@@ -66,6 +71,7 @@ impl WatchTable {
             changed_at: self.changes,
         });
         watched.watchers += 1;
+        self.not_flushed.insert(engine_key.clone());
         watched.changed_at
     }
 
@@ -74,6 +80,7 @@ impl WatchTable {
             watched.watchers -= 1;
             if watched.watchers == 0 {
                 self.keys.remove(engine_key);
+                self.not_flushed.remove(engine_key);
             }
         }
     }
@@ -182,6 +189,27 @@ impl Watches {
         self.bytes = 0;
         for engine_key in std::mem::take(&mut self.keys).into_keys() {
             table.unwatch(&engine_key);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flush_visits_a_key_once_after_each_watch() {
+        let (mut table, key) = (WatchTable::new(), Bytes::from("key"));
+        let flush = [Op::DeleteRange {
+            range: storage::KeyRange::all(),
+        }];
+        for _ in 0..2 {
+            let watched_at = table.watch(&key);
+            table.touch(&flush);
+            let flushed_at = table.changed_at(&key);
+            assert!(flushed_at > Some(watched_at));
+            table.touch(&flush);
+            assert_eq!(table.changed_at(&key), flushed_at);
         }
     }
 }

@@ -31,12 +31,14 @@ const RECORD_BYTES: usize = 256;
 /// Length up to which a pattern of KEYS or SCAN does not count towards the limit on reads. Each further byte counts like a record.
 const FREE_PATTERN_BYTES: usize = 64;
 
-/// The limits on one request, in bytes. A command that exceeds a limit is refused. `written` and `read_by_writes` must be equal on all servers.
+/// The limits on one request, in bytes. A command that exceeds a limit is refused. The limits on writing commands must be equal on all servers.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bounds {
     /// Limit on the total size of the request's changes, and a separate limit of the same size on the replies of its writing commands. The changes
     /// and the replies are kept in memory until the whole request is executed.
     pub(crate) written: usize,
+    /// Size of the request's changes from which further writing commands are refused without being executed. Applies since version 0.2.
+    pub(crate) written_before_command: usize,
     /// Limit on the data that the writing commands read, in bytes.
     pub(crate) read_by_writes: usize,
     /// Limit on the data that the reading commands read, in bytes. The server cannot do anything else while they run.
@@ -50,6 +52,7 @@ impl Default for Bounds {
         Self {
             // 512 MiB for the longest possible value, and 64 MiB for the rest of the request.
             written: (512 + 64) << 20,
+            written_before_command: 96 << 20,
             // This limit is larger than `written`, because DEL reads the values that it deletes, unless they have chunks.
             read_by_writes: 3 << 30,
             read_by_reads: 256 << 20,
@@ -188,6 +191,13 @@ pub(crate) fn apply(
             false if is_answered => &by_reads,
             false => continue,
         };
+        if command.is_write()
+            && written >= bounds.written_before_command
+            && moment.version > Version::V0_1
+        {
+            replies.push(too_large("write", bounds.written_before_command));
+            continue;
+        }
         // After one blind write (plain SET or MSET) was too large, refuse later ones without executing them. Their reads have no limit, so they could
         // read the same old value again and again.
         if refuses_blind && command.is_blind() {

@@ -69,6 +69,9 @@ impl Executor {
                 value_bytes: engine_limits
                     .value_bytes
                     .min(config.max_value_bytes + keyspace::VALUE_OVERHEAD_BYTES),
+                batch_bytes: engine_limits
+                    .batch_bytes
+                    .min(config.clients.client_memory_bytes()),
                 ..engine_limits
             },
             max_reply_bytes: config.max_message_bytes(),

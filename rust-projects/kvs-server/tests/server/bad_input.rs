@@ -195,6 +195,16 @@ fn watched_keys_count_towards_the_memory_budget() {
 }
 
 #[test]
+fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
+    let mut raw = server.raw();
+    raw.set_large(1 << 20);
+    raw.send(format!("MULTI\r\n{}EXEC\r\n", "COPY k c REPLACE\r\n".repeat(20)).as_bytes());
+    raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(20)).as_bytes());
+    raw.expect(b"-ERR the transaction takes more than 16777216 bytes\r\n");
+}
+
+#[test]
 fn getrange_reply_does_not_keep_the_whole_value_in_memory() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);

@@ -198,6 +198,15 @@ fn select_in_a_log_entry_lasts_until_the_end_of_the_entry() {
 }
 
 #[test]
+fn request_cannot_copy_a_value_without_limit() {
+    let mut machine = upgraded();
+    machine.bounds.written_before_command = 250;
+    let commands = ["SETRANGE a 100 x", "COPY a b", "COPY a c", "COPY a d"];
+    let replies = apply(&mut machine, &[entry(1, 1, &commands)]);
+    assert_eq!(replies.iter().position(is_refused), Some(3));
+}
+
+#[test]
 fn gaps_in_a_large_value_count_as_read() {
     let commands = ["SETRANGE a 60000 x", "GET a", "GET a"];
     let replies = apply(&mut upgraded(), &[entry(1, 1, &commands)]);
