@@ -9,7 +9,7 @@
 //!
 //! - The server keeps accepting after an error, for example when it has no file descriptor left for a new connection.
 //! - Clients that write a whole pipeline before they read the first reply make progress.
-//! - All connections share one memory budget, [`ClientOptions::max_memory_bytes`]. If they exceed it, the server closes the largest ones.
+//! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they exceed it, the server closes the largest ones.
 //! - Unsent replies never keep growing: a connection executes no further request until the replies to the previous ones are sent.
 //! - Clients without the password cannot use up all connections: if there are too many, the server closes the oldest connection that has not
 //!   authenticated.
