@@ -63,6 +63,11 @@ impl Batch {
         self
     }
 
+    /// Moves all changes of `other` to the end of this batch. `other` keeps its allocated memory.
+    pub fn append(&mut self, other: &mut Self) {
+        self.ops.append(&mut other.ops);
+    }
+
     /// Returns the changes in order.
     pub fn ops(&self) -> &[Op] {
         &self.ops

@@ -7,6 +7,10 @@ use kvs_server::server::{self, Args, Config};
 use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
+/// Each write allocates and frees several small buffers. The allocator of glibc is slower at this.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;
 

@@ -13,7 +13,6 @@
 //! changes are then submitted alone, and the commands that are refused get an error as their reply.
 
 use std::cell::RefCell;
-use std::mem;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
@@ -49,11 +48,7 @@ impl Pending {
     pub(crate) fn add(&mut self, reply: Reply, changes: &mut Batch) {
         self.bytes += changes.ops().iter().map(op_bytes).sum::<usize>();
         self.bytes += reply.memory_bytes();
-        if self.batch.is_empty() {
-            mem::swap(&mut self.batch, changes);
-        } else {
-            self.batch.extend(mem::take(changes));
-        }
+        self.batch.append(changes);
         self.replies.push((reply, self.batch.len()));
     }
 
