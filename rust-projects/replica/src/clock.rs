@@ -328,8 +328,17 @@ impl Replica {
     }
 
     fn propose_offset(&mut self, time: StoreTime) -> Result<(), MachineError> {
-        // If the proposal is refused, a later comparison of the clocks repeats it.
-        self.propose_records(vec![Body::ClockOffset(time.offset_ms)])
+        // If the time goes back, expired keys that are still stored would exist again. So `Advance` must remove all of them first.
+        let offset_ms = self.machine.time().offset_ms;
+        if time.offset_ms < offset_ms
+            && self
+                .machine
+                .has_many_expired(StoreTime { offset_ms, ..time })?
+        {
+            return Ok(());
+        }
+        // If nothing is proposed, a later comparison of the clocks repeats this.
+        self.propose_records(vec![Body::Advance, Body::ClockOffset(time.offset_ms)])
             .map(drop)
     }
 

@@ -252,6 +252,11 @@ impl Machine {
         Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
+    /// Returns true if one [`Body::Advance`] at the time `now` may not remove all expired keys.
+    pub(crate) fn has_many_expired(&self, now: StoreTime) -> Result<bool, MachineError> {
+        Ok(keyspace::count_due(self.engine.latest(), now, MAX_EXPIRED)? == MAX_EXPIRED)
+    }
+
     /// Applies committed entries, of which the first must follow the last applied entry. Stops early once the commands have read and written
     /// `batch_bytes` bytes. Returns the number of applied entries, and their results for clients. The results contain replies only to requests that
     /// clients have sent to server `node` since its latest start, which has the number `boot`.

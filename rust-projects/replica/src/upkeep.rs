@@ -112,13 +112,23 @@ impl Replica {
         }
         if self.upkeep.next_expiry_check <= self.now.time {
             self.upkeep.next_expiry_check = self.now.time + self.settings.expiry_interval;
-            let next = self.machine.next_expiry()?;
-            let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
-            if next
-                .zip(self.entry_time())
-                .is_some_and(|(next, now)| now.has_passed(next) || now.steady_ms >= save_ms)
-            {
-                self.propose_upkeep(Body::Advance)?;
+            self.propose_expiry()?;
+        }
+        Ok(())
+    }
+
+    /// Proposes an entry that removes expired keys and saves the time, if one of the two is due.
+    fn propose_expiry(&mut self) -> Result<(), MachineError> {
+        let Some((next, now)) = self.machine.next_expiry()?.zip(self.entry_time()) else {
+            return Ok(());
+        };
+        let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
+        if now.has_passed(next) || now.steady_ms >= save_ms {
+            let before = self.upkeep.proposed;
+            self.propose_upkeep(Body::Advance)?;
+            // Otherwise keys could expire faster than they are removed.
+            if self.upkeep.proposed > before && self.machine.has_many_expired(now)? {
+                self.upkeep.expire_at(self.now.time);
             }
         }
         Ok(())

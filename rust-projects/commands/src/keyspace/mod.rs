@@ -42,7 +42,7 @@ pub(crate) use head::{Content, Head};
 pub use head::{Value, encode, expiry_in};
 pub(crate) use slot::Slot;
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
-pub use sweep::{Swept, expire_due, next_expiry};
+pub use sweep::{Swept, count_due, expire_due, next_expiry};
 
 use crate::Result;
 use crate::clock::StoreTime;

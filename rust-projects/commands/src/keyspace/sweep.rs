@@ -46,6 +46,16 @@ pub fn expire_due(
     Ok(swept)
 }
 
+/// Returns the number of due expiry entries, but at most `limit`.
+///
+/// # Errors
+/// Reading failed.
+pub fn count_due(reader: &dyn Reader, now: StoreTime, limit: usize) -> Result<usize> {
+    Ok(ExpiryEntry::merged(reader, now, passed_times(now))?
+        .take(limit)
+        .count())
+}
+
 /// Returns the stored expiry time of the key that expires first in all databases, or `None` if no key expires.
 ///
 /// # Errors

@@ -181,3 +181,44 @@ fn deleted_key_does_not_return_when_clocks_are_set_back() {
     cluster.pass(9000);
     assert_eq!(ttl_ms(&mut cluster, "key"), -2);
 }
+
+/// Returns a cluster with `count` keys that have expired but are still stored.
+fn with_expired_keys(count: usize) -> Cluster {
+    let mut cluster = Cluster::new(rare_expiry);
+    let at_ms = cluster.now.wall_ms + 50;
+    let sets: Vec<_> = (0..count)
+        .map(|key| format!("SET {key} value PXAT {at_ms}"))
+        .collect();
+    let sets: Vec<_> = sets.iter().map(String::as_str).collect();
+    cluster.writes(cluster.leader(), &sets);
+    cluster.pass(100);
+    cluster.write(cluster.leader(), "SET other value");
+    cluster
+}
+
+fn rare_expiry(settings: &mut replica::Settings) {
+    settings.expiry_interval = Duration::from_secs(20);
+}
+
+#[test]
+fn expired_keys_stay_gone_when_clocks_are_set_back() {
+    for (count, restarts) in [(1, false), (1, true), (2500, false), (2500, true)] {
+        let mut cluster = with_expired_keys(count);
+        set_all_clocks(&mut cluster, -HOUR_MS);
+        if restarts {
+            (1..=3).for_each(|node| cluster.restart(node, rare_expiry));
+        }
+        cluster.pass(30_000);
+        assert_eq!(skew_s(&cluster, 1), 0);
+        assert_eq!(cluster.read_stale(1, "DBSIZE"), Reply::Integer(1));
+    }
+}
+
+#[test]
+fn one_search_removes_any_number_of_expired_keys() {
+    let mut cluster = with_expired_keys(2500);
+    cluster.pass(21_000);
+    let stored = cluster.servers[&1].machine().engine().latest();
+    let next = commands::keyspace::next_expiry(stored, Default::default());
+    assert_eq!(next.unwrap(), None);
+}
