@@ -6,7 +6,9 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use commands::clock::{JumpDetector, MAX_SKEW_MS, SAVE_INTERVAL_MS, SteadyClock, StoreTime};
 use commands::keyspace;
-use storage::{Batch, Durability, Reader};
+use storage::{Batch, Durability};
+
+use super::EXPIRE_SLICE;
 
 /// The clock by which keys expire.
 pub(crate) struct Clock {
@@ -32,16 +34,20 @@ impl Clock {
 /// Adjusts and saves a [`Clock`].
 pub(crate) struct ClockUpdater {
     pub(crate) clock: Arc<Clock>,
+    engine: Arc<dyn Durability>,
     jump: JumpDetector,
-    saved_offset_ms: i64,
-    /// The steady time at which the server next checks whether keys have TTLs.
-    next_check_ms: u64,
+    saved: StoreTime,
 }
 
 impl ClockUpdater {
-    /// Starts a clock that continues the time that was saved in `reader`.
-    pub(crate) fn resume(reader: &dyn Reader) -> commands::Result<Self> {
-        let saved = StoreTime::load(reader)?;
+    /// Starts a clock that continues the time that was saved in `engine`. If the wall clock was set back, first removes the keys that had expired.
+    pub(crate) fn resume(engine: Arc<dyn Durability>) -> commands::Result<Self> {
+        let saved = StoreTime::load(engine.latest())?;
+        if saved.skew_ms(wall_clock_ms()) < 0
+            && let Err(error) = remove_expired(&*engine, saved)
+        {
+            tracing::warn!(%error, "cannot remove expired keys");
+        }
         let now = saved.resume(wall_clock_ms());
         Ok(Self {
             clock: Arc::new(Clock {
@@ -49,13 +55,14 @@ impl ClockUpdater {
                 steady: SteadyClock::new(Duration::ZERO, now.steady_ms),
                 offset_ms: now.offset_ms.into(),
             }),
+            engine,
             jump: JumpDetector::default(),
-            saved_offset_ms: saved.offset_ms,
-            next_check_ms: 0,
+            saved,
         })
     }
 
-    /// Sets the Unix time to the wall clock if they have differed for some seconds.
+    /// Sets the Unix time to the wall clock if they have differed for some seconds. The caller must first remove all expired keys, because they would
+    /// exist again if the time goes back.
     pub(crate) fn follow_wall_clock(&mut self) {
         let skew_ms = self.clock.skew_ms();
         if self.jump.persists(self.clock.started.elapsed(), skew_ms) {
@@ -69,22 +76,44 @@ impl ClockUpdater {
         }
     }
 
-    /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall clock has jumped.
-    pub(crate) fn save(&mut self, engine: &dyn Durability) -> commands::Result<()> {
-        // The next start compares the saved Unix time with the wall clock, so it must include a jump that is not permanent yet.
-        let now = self.clock.now().with_unix_ms(wall_clock_ms());
-        let is_due = now.steady_ms >= self.next_check_ms;
-        if is_due {
-            self.next_check_ms = now.steady_ms + SAVE_INTERVAL_MS;
+    /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall clock has jumped or an expired key is still stored.
+    pub(crate) fn save(&mut self) {
+        // The next call tries again. Writes of clients report a full or failed disk.
+        if let Err(error) = self.try_save() {
+            tracing::debug!(%error, "cannot save the time");
         }
-        let has_jumped = now.offset_ms.abs_diff(self.saved_offset_ms) > MAX_SKEW_MS;
-        if has_jumped || (is_due && keyspace::next_expiry(engine.latest(), now)?.is_some()) {
+    }
+
+    fn try_save(&mut self) -> commands::Result<()> {
+        let (now, wall_ms) = (self.clock.now(), wall_clock_ms());
+        let next = keyspace::next_expiry(self.engine.latest(), now)?;
+        let has_expired = next.is_some_and(|next| now.has_passed(next));
+        // The next start compares the saved Unix time with the wall clock, so it must include a jump that is not permanent yet. But an expired key must
+        // also be expired at the saved time.
+        let now = now.with_unix_ms(match has_expired {
+            true => wall_ms.max(now.unix_ms()),
+            false => wall_ms,
+        });
+        let is_due = next.is_some() && now.steady_ms >= self.saved.steady_ms + SAVE_INTERVAL_MS;
+        if has_expired || is_due || now.offset_ms.abs_diff(self.saved.offset_ms) > MAX_SKEW_MS {
             let mut batch = Batch::new();
             now.save(&mut batch);
-            engine.submit(&batch)?;
-            self.saved_offset_ms = now.offset_ms;
+            self.engine.submit(&batch)?;
+            self.saved = now;
         }
         Ok(())
+    }
+}
+
+/// Removes all keys that have expired at `time`.
+fn remove_expired(engine: &dyn Durability, time: StoreTime) -> commands::Result<()> {
+    loop {
+        let mut batch = Batch::new();
+        keyspace::expire_due(engine.latest(), time, EXPIRE_SLICE, &mut batch)?;
+        if batch.is_empty() {
+            return Ok(());
+        }
+        engine.submit(&batch)?;
     }
 }
 

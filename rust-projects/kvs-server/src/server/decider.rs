@@ -57,6 +57,7 @@ impl Executor {
         config: &Config,
     ) -> commands::Result<Self> {
         let engine_limits = engine.limits();
+        let time = ClockUpdater::resume(Arc::clone(&engine))?;
         let local = LocalState::load(engine.latest())?;
         let memory_limit = config.clients.data_limit();
         if let Some(limit) = memory_limit {
@@ -82,7 +83,7 @@ impl Executor {
                 eviction_fails: false,
                 batch: Batch::new(),
                 pending: RefCell::default(),
-                time: ClockUpdater::resume(engine.latest())?,
+                time,
             }),
             engine,
             committer,
@@ -105,16 +106,6 @@ impl Executor {
 
     pub(crate) fn clock(&self) -> Arc<Clock> {
         Arc::clone(&self.lock().time.clock)
-    }
-
-    /// Compares the server's time with the wall clock, and saves it if necessary.
-    pub(crate) fn keep_time(&self) {
-        let time = &mut self.lock().time;
-        time.follow_wall_clock();
-        // The next call tries again. Writes of clients report a full or failed disk.
-        if let Err(error) = time.save(&*self.engine) {
-            tracing::debug!(%error, "cannot save the time");
-        }
     }
 
     /// Ends a session and removes its watched keys.
@@ -250,6 +241,10 @@ impl Pipeline<'_> {
             self.decider.evicted_keys.add(evicted);
         }
         Ok(eviction.is_full)
+    }
+
+    pub(crate) fn time(&mut self) -> &mut ClockUpdater {
+        &mut self.state.time
     }
 
     /// Removes up to `limit` expired entries. Returns whether there may be more expired entries, and the number of removed keys.

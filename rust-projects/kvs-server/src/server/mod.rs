@@ -176,6 +176,7 @@ async fn serve(
     let expiry = tokio::spawn(expire(Arc::clone(&shared)));
     serve_clients(&shared, listener, stop).await;
     expiry.abort();
+    shared.decider.burst().time().save();
     Ok(())
 }
 
@@ -249,6 +250,17 @@ fn share(
     }))
 }
 
+/// Removes some expired keys, and updates the clock. Returns whether there may be more expired keys, and the number of removed keys.
+fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
+    let mut burst = shared.decider.burst();
+    let swept = burst.expire(EXPIRE_SLICE);
+    if !matches!(swept, Ok((true, _))) {
+        burst.time().follow_wall_clock();
+    }
+    burst.time().save();
+    swept
+}
+
 /// Removes expired keys in small steps, so that a command waits for at most one step.
 async fn expire(shared: Arc<Shared>) {
     let mut ticks = time::interval(EXPIRE_PERIOD);
@@ -256,10 +268,8 @@ async fn expire(shared: Arc<Shared>) {
     let mut is_failing = false;
     loop {
         ticks.tick().await;
-        shared.decider.keep_time();
         loop {
-            let swept = shared.decider.burst().expire(EXPIRE_SLICE);
-            match swept {
+            match expire_slice(&shared) {
                 Ok((more, keys)) => {
                     is_failing = false;
                     shared.host.expired_keys.add(keys as u64);

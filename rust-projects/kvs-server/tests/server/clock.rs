@@ -1,5 +1,6 @@
 //! Tests of TTLs while the wall clock jumps.
 
+use std::path::Path;
 use std::process::Command;
 
 use redis::Commands;
@@ -9,19 +10,20 @@ use crate::harness::{SERVER, Server};
 
 const DAY_S: i64 = 86_400;
 
+fn start(dir: &Path, clock: &FakeClock) -> Server {
+    let mut command = Command::new(SERVER);
+    command.arg("--data-dir").arg(dir.join("data"));
+    clock.attach(&mut command);
+    Server::run(command).unwrap()
+}
+
 #[test]
 fn clock_jump_affects_only_absolute_expiry_times() {
     let dir = tempfile::tempdir().unwrap();
     let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
         return skip("libfaketime is not installed");
     };
-    let start = || {
-        let mut command = Command::new(SERVER);
-        command.arg("--data-dir").arg(dir.path().join("data"));
-        clock.attach(&mut command);
-        Server::run(command).unwrap()
-    };
-    let mut server = start();
+    let mut server = start(dir.path(), &clock);
     let mut db = server.connect();
     let () = db.set_ex("relative", "x", 3600).unwrap();
     let () = db.set("absolute", "x").unwrap();
@@ -36,8 +38,29 @@ fn clock_jump_affects_only_absolute_expiry_times() {
     for offset in [DAY_S, -DAY_S] {
         assert!(server.terminate().success());
         clock.set_offset(offset).unwrap();
-        server = start();
+        server = start(dir.path(), &clock);
         let ttl: i64 = server.connect().ttl("relative").unwrap();
         assert!((1..=3600).contains(&ttl), "{ttl}");
+    }
+}
+
+#[test]
+fn expired_key_stays_gone_if_the_clock_is_set_back() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    for (days, option) in [(1, "PXAT"), (2, "PX")] {
+        let server = start(dir.path(), &clock);
+        let mut db = server.connect();
+        let (s, us): (u64, u64) = redis::cmd("TIME").query(&mut db).unwrap();
+        let time = 5 + u64::from(option == "PXAT") * (s * 1000 + us / 1000);
+        let set = ("key", "x", option, time);
+        redis::cmd("SET").arg(set).exec(&mut db).unwrap();
+        // The server usually stops before its next search for expired keys.
+        while db.exists("key").unwrap() {}
+        assert!(server.terminate().success());
+        clock.set_offset(-days * DAY_S).unwrap();
+        assert_eq!(start(dir.path(), &clock).keys(), 0, "{option}");
     }
 }
