@@ -62,10 +62,15 @@ fn pointer(dir: &Path) -> PathBuf {
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let path = pointer(dir);
     if !files.exists(&path)? {
-        // A switch of engines writes the file STATE before it empties engine 0. So if only engine 1 exists, STATE was lost, and engine 1 must not be
-        // deleted as a leftover.
+        // A switch of engines writes the file STATE before it empties engine 0. So if only other engines exist, STATE was lost, and they must not be
+        // deleted as leftovers.
         let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
-        return match has_engine(1)? && !has_engine(0)? {
+        let (mut number, mut has_other) = (1, false);
+        while files.exists(&dir.join(name(number)))? {
+            has_other |= has_engine(number)?;
+            number += 1;
+        }
+        return match has_other && !has_engine(0)? {
             true => Err(StateError::NoName(path)),
             false => Ok(0),
         };
@@ -341,10 +346,13 @@ mod tests {
                 },
             )
         };
-        open().unwrap().stage().unwrap().switch().unwrap();
+        let states = open().unwrap();
+        let unused = states.stage().unwrap();
+        states.stage().unwrap().switch().unwrap();
+        drop((unused, states));
         std::fs::remove_file(pointer(dir.path())).unwrap();
         assert!(matches!(open(), Err(StateError::NoName(_))));
-        assert!(dir.path().join("state-1/KEYPROOF").exists());
+        assert!(dir.path().join("state-2/KEYPROOF").exists());
     }
 
     #[test]
