@@ -1,11 +1,11 @@
 //! Backup and restore of a directory. The copy gets its final name once it is complete, verified and durable.
 
 use std::fs::{self, File};
-use std::io::{self, Read, Write};
-use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
-use std::path::{Path, PathBuf};
+use std::io::{Read, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::Path;
 
-use storage::file::{FileSystem, RealFs};
+use storage::file::{FileSystem, PartialDir, RealFs};
 use storage::kvs;
 use storage::{EngineKind, Identity};
 
@@ -19,7 +19,6 @@ const CHUNK: usize = 1 << 20;
 /// Copies the data directory `from` to `to`. `from` must not be in use; `to` must be empty or not exist.
 pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
     require_data(from)?;
-    // The path `.` has no file name to derive the temporary name from.
     let to = &std::path::absolute(to).map_err(Failure::io("find", to))?;
     match Identity::read_engine(&RealFs, from) {
         Ok(Some(found)) if found != EngineKind::Kvs => {
@@ -33,33 +32,11 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
         _ => {}
     }
     refuse_node_state(to)?;
-    require_empty(to)?;
-    let _lock = RealFs.lock_dir(from)?;
-    let partial = partial_path(to);
-    if let Some(parent) = partial.parent() {
-        RealFs.create_dir_all(parent)?;
-    }
-    let created = fs::DirBuilder::new().mode(0o700).create(&partial);
-    created.map_err(|source| match source.kind() {
-        io::ErrorKind::AlreadyExists => Failure::Interrupted(partial.clone()),
-        _ => Failure::io("create", &partial)(source),
-    })?;
-    let copied = fill(from, &partial).and_then(|copied| {
-        publish(&partial, to)?;
-        Ok(copied)
-    });
-    let (files, bytes) = copied.inspect_err(|_| {
-        // Remove only a directory created by this call.
-        let _ = fs::remove_dir_all(&partial);
-    })?;
+    let _lock = RealFs.lock_dir_to_read(from)?;
+    let partial = PartialDir::create(to)?;
+    let (files, bytes) = fill(from, partial.path())?;
+    partial.publish("KEYPROOF")?;
     Ok(Copied::new(from, to, files, bytes))
-}
-
-/// Returns the temporary path of a copy. It is next to the target, so that the copy can be renamed.
-pub(crate) fn partial_path(to: &Path) -> PathBuf {
-    let mut name = to.file_name().unwrap_or_default().to_owned();
-    name.push(".partial");
-    to.with_file_name(name)
 }
 
 /// Creates a new file that only its owner can open.
@@ -77,17 +54,6 @@ pub(crate) fn publish(partial: &Path, to: &Path) -> Result<(), Failure> {
     fs::rename(partial, to).map_err(Failure::io("rename to", to))?;
     let parent = to.parent().filter(|parent| !parent.as_os_str().is_empty());
     Ok(RealFs.sync_dir(parent.unwrap_or(Path::new(".")))?)
-}
-
-fn require_empty(to: &Path) -> Result<(), Failure> {
-    match fs::read_dir(to) {
-        Ok(mut entries) => match entries.next() {
-            None => Ok(()),
-            Some(_) => Err(Failure::NotEmpty(to.to_owned())),
-        },
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        Err(error) => Err(Failure::io("list", to)(error)),
-    }
 }
 
 /// Copies the files of a data directory and verifies the copy. Returns the number of files and bytes.

@@ -14,8 +14,6 @@ pub(crate) enum Failure {
         from.display()
     )]
     DamagedSource { from: PathBuf, findings: usize },
-    #[error("{} exists and is not empty: choose another directory, or move it away", .0.display())]
-    NotEmpty(PathBuf),
     #[error(
         "{} belongs to a node of a cluster, whose data must not differ from that of the other nodes: remove the node with `kvs-admin cluster remove`, and add a new one with an empty directory and another id",
         .0.display()
@@ -27,11 +25,6 @@ pub(crate) enum Failure {
     NeedsAddr(PathBuf),
     #[error("{0}")]
     Password(#[from] secrets::SecretError),
-    #[error(
-        "{} is left from an interrupted copy, or belongs to a copy in progress: delete it if no other kvs-admin is running",
-        .0.display()
-    )]
-    Interrupted(PathBuf),
     #[error("cannot {op} {}: {source}", path.display())]
     Io {
         op: &'static str,

@@ -197,6 +197,7 @@ impl From<&Action> for Step {
                 len: Some(*len),
                 ..step("cut", path)
             },
+            Action::ListCleared { path } => step("list-cleared", path),
             Action::HintRemoved { path } => step("hint-removed", path),
         }
     }

@@ -8,14 +8,14 @@ use std::fs;
 use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
-use std::process::Output;
+use std::process::{Command, Output};
 
 use commands::keyspace;
 use serde_json::Value;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Checkpoint, Engine, Reader};
 use tempfile::TempDir;
-use test_support::{stderr, stdout};
+use test_support::{SmallDisk, skip, stderr, stdout};
 
 use support::{assert_code, run};
 
@@ -226,6 +226,38 @@ fn a_backup_restores_to_the_same_data() {
     let output = run(&["restore", &data.path("new"), &backup]);
     assert_code(&output, 2);
     assert!(stderr(&output).contains("restore BACKUP DIR"), "{output:?}");
+}
+
+#[test]
+fn read_only_backup_is_restored_into_a_mount_point() {
+    let data = data();
+    let (backup, restored) = (data.path("backup"), data.path("restored"));
+    let mount = |dir: &str| SmallDisk::mount(Path::new(dir), 16);
+    let (Ok(_source), Ok(_target)) = (mount(&backup), mount(&restored)) else {
+        return skip("no disk can be mounted");
+    };
+    fs::create_dir(data.path("restored/lost+found")).unwrap();
+    assert_code(&run(&["backup", &data.dir, &backup]), 0);
+    let remount = Command::new("mount")
+        .args(["-o", "remount,ro", &backup])
+        .status();
+    assert!(remount.unwrap().success());
+    assert_code(&run(&["verify", &backup]), 0);
+    assert_code(&run(&["repair", "--dry-run", &backup]), 0);
+    assert_code(&run(&["restore", &backup, &restored]), 0);
+    let engine = LogEngine::open(Path::new(&restored), options()).unwrap();
+    assert_eq!(get(&engine, "greeting").as_deref(), Some("hello"));
+}
+
+#[test]
+fn failed_copy_into_an_existing_directory_can_be_repeated() {
+    let data = data();
+    let backup = data.path("backup");
+    fs::create_dir(&backup).unwrap();
+    for code in [1, 0] {
+        data.flip_bit(70);
+        assert_code(&run(&["backup", &data.dir, &backup]), code);
+    }
 }
 
 #[test]

@@ -198,6 +198,8 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
     nodes.into_iter().for_each(|node| place.stop(node));
 
     let new = place.path("new");
+    // The target looks like the root of a new file system.
+    std::fs::create_dir_all(place.path("new/lost+found")).unwrap();
     let restore = ["restore", &file, "--id", "1", "--data-dir", &new];
     assert_code(&run(&restore), 0);
     assert_code(&run(&restore), 1);

@@ -120,7 +120,9 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let guard = config.access.guard(config.addr, config.peer_addr)?;
     let authenticator = authenticator(&config, &guard)?;
     let connections = MaxConnections::allowed()?;
-    storage::file::RealFs.wait_until_unlocked(&config.data_dir);
+    storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
+        tracing::info!("waiting for another process to release the data directory");
+    });
     let listener = listen(&mut config.addr)?;
     let peer_listener = listen(&mut config.peer_addr)?;
     let metrics_listener = match config.metrics_addr {

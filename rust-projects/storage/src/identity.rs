@@ -12,7 +12,7 @@ use crate::{Error, Result};
 
 const FILE_NAME: &str = "KEYPROOF";
 /// The format of an engine's directory after [`Identity::upgrade`].
-const UPGRADED_FORMAT: u32 = 2;
+pub(crate) const UPGRADED_FORMAT: u32 = 2;
 
 /// The kinds of storage engines.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -204,8 +204,9 @@ impl Identity {
         }
     }
 
-    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. The engine's files are
-    /// the same in both formats. A server calls this before it stores values that version 0.1 would misread.
+    /// Marks the directory of an open engine as format 2, which programs of version 0.1 refuse. A server calls this
+    /// before it stores values that version 0.1 would misread. For the engine `kvs`, call
+    /// [`crate::kvs::LogEngine::list_segments`] first, because format 2 requires the list.
     ///
     /// # Errors
     /// As [`Identity::read`].

@@ -249,6 +249,27 @@ fn each_missing_segment_is_noticed() {
 }
 
 #[test]
+fn upgraded_directory_needs_its_list_of_segments() {
+    let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
+    Run::new(disk.clone()).workload();
+    let list = dir.join("segments.hint");
+    // Version 0.1 removes the list.
+    disk.remove(&list).unwrap();
+    open(&disk).unwrap().list_segments().unwrap();
+    storage::Identity::upgrade(&disk, dir).unwrap();
+    open(&disk).unwrap();
+
+    disk.remove(&list).unwrap();
+    let error = open(&disk).unwrap_err();
+    assert!(matches!(error, Error::Corrupt { path, .. } if path == list));
+    let files: Arc<dyn FileSystem> = Arc::new(disk.clone());
+    let repaired = kvs::repair(dir, &files, &mut |_| {}).unwrap();
+    assert!(!repaired.before.is_sound());
+    assert_eq!(kvs::verify(dir, &disk, &mut |_| {}).unwrap().findings, []);
+    open(&disk).unwrap();
+}
+
+#[test]
 fn files_of_other_programs_are_not_removed() {
     let (disk, dir) = (FaultFs::new(), Path::new(support::DIR));
     disk.create_dir_all(dir).unwrap();

@@ -13,9 +13,10 @@ use std::path::Path;
 use kvstore_raft::messages as pb;
 use kvstore_raft::{DataDirError, MachineError, Operator, SnapshotCheck};
 use serde::{Deserialize, Serialize};
+use storage::file::partial_path;
 
 use crate::cluster::report::{Kept, hex};
-use crate::copy::{create_private, partial_path, publish};
+use crate::copy::{create_private, publish};
 use crate::failure::Failure;
 use crate::progress::Line;
 

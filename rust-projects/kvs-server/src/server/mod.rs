@@ -92,7 +92,9 @@ struct Shared {
 /// [`ServerError`] if the server can't start, or can't make all data durable when it stops.
 pub fn run(config: Config) -> Result<(), ServerError> {
     let config = fit_resources(config)?;
-    storage::file::RealFs.wait_until_unlocked(&config.data_dir);
+    storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
+        tracing::info!("waiting for another process to release the data directory");
+    });
     // Bind first, so that an address that is already in use is reported before the data directory is changed. Clients are accepted once the data is
     // open.
     let socket = bind(config.addr, "--addr")?;

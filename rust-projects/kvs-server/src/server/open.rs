@@ -40,6 +40,7 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
         EngineKind::Kvs => {
             let engine = LogEngine::open(dir, kvs::Options::default().with_sync(policy))?;
             report(engine.recovery());
+            engine.list_segments()?;
             let stats = engine.clone();
             Ok(OpenEngine {
                 checkpoint: Some(Arc::new(engine.clone())),

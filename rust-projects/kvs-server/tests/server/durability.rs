@@ -174,14 +174,15 @@ fn client_that_reads_no_replies_does_not_delay_the_shutdown() {
 #[test]
 fn server_waits_until_its_predecessor_has_ended() {
     let dir = tempfile::tempdir().unwrap();
-    let old = Server::start(dir.path(), &[]);
-    thread::scope(|scope| {
-        let new = scope.spawn(|| Server::start(dir.path(), &[]));
-        // The operating system can need this long to end a large process.
-        thread::sleep(Duration::from_millis(500));
-        old.kill();
-        assert_eq!(new.join().unwrap().keys(), 0);
+    let mut old = Some(Server::start(dir.path(), &[]));
+    let mut command = std::process::Command::new(crate::harness::SERVER);
+    command.arg("--data-dir").arg(dir.path());
+    let new = Server::run_watched(command, |log| {
+        if let Some(old) = old.take_if(|_| log.contains("waiting for another process")) {
+            old.kill();
+        }
     });
+    assert_eq!(new.unwrap().keys(), 0);
 }
 
 #[test]

@@ -33,7 +33,15 @@ impl Server {
     }
 
     /// Runs a server with this command, on a free port. Returns the server's standard error as an error if it exits instead of listening.
-    pub(crate) fn run(mut command: Command) -> Result<Self, String> {
+    pub(crate) fn run(command: Command) -> Result<Self, String> {
+        Self::run_watched(command, |_| {})
+    }
+
+    /// Does the same as [`Server::run`], and repeatedly passes the server's log to `watch` while the server starts.
+    pub(crate) fn run_watched(
+        mut command: Command,
+        mut watch: impl FnMut(&str),
+    ) -> Result<Self, String> {
         let log = NamedTempFile::new().unwrap();
         command
             .args(["--addr", "127.0.0.1:0"])
@@ -44,6 +52,7 @@ impl Server {
         let mut process = Process::start(command).unwrap();
         let read = || std::fs::read_to_string(log.path()).unwrap();
         let addr = until("the server listens or exits", || {
+            watch(&read());
             let addr = listening_addr(&read());
             addr.map(Ok)
                 .or_else(|| process.ended().map(|_| Err(read())))

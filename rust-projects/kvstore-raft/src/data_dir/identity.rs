@@ -23,7 +23,7 @@ use super::open::log_dir;
 use crate::base::config::Config;
 use crate::base::token::{random, write_private};
 
-const FILE: &str = "NODE";
+pub(super) const FILE: &str = "NODE";
 /// The default name of a new cluster.
 const DEFAULT_CLUSTER: &str = "keyproof";
 const MAGIC: &str = "keyproof-node 2";

@@ -59,9 +59,6 @@ pub enum DataDirError {
         /// The operating system's error.
         source: io::Error,
     },
-    /// The target directory of a restore is not empty.
-    #[error("{} exists and is not empty: choose another directory, or move it away", .0.display())]
-    NotEmpty(PathBuf),
     /// A backup cannot be read.
     #[error("cannot read the backup: {0}")]
     Backup(io::Error),

@@ -1,17 +1,16 @@
 //! Operations on the data directory of a stopped node: restoring a backup, and recovery without a majority.
 
-use std::fs;
-use std::io::{self, Read};
+use std::io::Read;
 use std::path::Path;
 use std::sync::Arc;
 
 use raft::{Configuration, Entry, HardState, Index, LogId, NodeId, Payload, Write};
 use raft_log::RaftLog;
 use replica::{Restore, Settings};
-use storage::file::{FileSystem, RealFs};
+use storage::file::{FileSystem, PartialDir, RealFs};
 
 use super::DataDirError;
-use super::identity::Identity;
+use super::identity::{self, Identity};
 use super::open::{GROUP, keep_token, log_dir, open, open_states};
 use crate::base::token::{Token, random};
 
@@ -21,35 +20,20 @@ const SEGMENT_BYTES: u64 = 1 << 20;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Restores a backup into `dir`, which must be empty or not exist. Creates a new cluster `name` whose only member is node `node`. The data
-/// is written to a temporary directory, which gets the name `dir` once it is complete. The first line of the backup must already have been
+/// is written to a temporary directory, and is moved to `dir` once it is complete. The first line of the backup must already have been
 /// read from `backup`.
 ///
 /// # Errors
-/// [`DataDirError::NotEmpty`]; `backup` cannot be read, is incomplete or of another version; errors of the engine and the log.
+/// `dir` is not empty; `backup` cannot be read, is incomplete or of another version; errors of the engine and the log.
 pub fn restore(
     dir: &Path,
     node: NodeId,
     name: &str,
     backup: &mut dyn Read,
 ) -> Result<LogId, DataDirError> {
-    let write_error = |path: &Path| {
-        let path = path.to_owned();
-        move |source| DataDirError::Write { path, source }
-    };
-    let dir = std::path::absolute(dir).map_err(write_error(dir))?;
-    let partial = dir.with_extension("partial");
-    for path in [&dir, &partial] {
-        if !is_absent_or_empty(path).map_err(write_error(path))? {
-            return Err(DataDirError::NotEmpty(path.clone()));
-        }
-    }
-    let last = fill(&partial, node, name, backup).inspect_err(|_| {
-        // Delete only what this call has created. The original error is returned.
-        let _ = fs::remove_dir_all(&partial);
-    })?;
-    // If `dir` is an empty directory, this call replaces it.
-    fs::rename(&partial, &dir).map_err(write_error(&dir))?;
-    RealFs.sync_dir(dir.parent().unwrap_or(Path::new("/")))?;
+    let partial = PartialDir::create(dir)?;
+    let last = fill(partial.path(), node, name, backup)?;
+    partial.publish(identity::FILE)?;
     Ok(last)
 }
 
@@ -59,7 +43,6 @@ fn fill(
     name: &str,
     backup: &mut dyn Read,
 ) -> Result<LogId, DataDirError> {
-    RealFs.create_dir_all(partial)?;
     let engine = open_states(partial, SEGMENT_BYTES)?.engine()?;
     let mut filling = Restore::new(&*engine);
     let mut piece = vec![0; PIECE_BYTES];
@@ -93,14 +76,6 @@ fn fill(
     keep_token(partial, &Token::of(identity.share))?;
     identity.write(partial)?;
     Ok(last)
-}
-
-fn is_absent_or_empty(dir: &Path) -> io::Result<bool> {
-    match fs::read_dir(dir) {
-        Ok(mut entries) => Ok(entries.next().is_none()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(true),
-        Err(error) => Err(error),
-    }
 }
 
 /// The result of [`recover`].
@@ -164,6 +139,8 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]

@@ -5,12 +5,14 @@
 //! name (its creation, rename or removal) is durable after [`FileSystem::sync_dir`] on its directory returned `Ok`.
 
 pub mod fault;
+mod partial_dir;
 mod real;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+pub use partial_dir::{PartialDir, partial_path};
 pub use real::RealFs;
 
 use crate::Result;
@@ -111,6 +113,14 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// I/O errors.
     fn open(&self, path: &Path) -> Result<Arc<dyn File>>;
 
+    /// Opens an existing file for reading. Needs no permission to write.
+    ///
+    /// # Errors
+    /// I/O errors.
+    fn open_to_read(&self, path: &Path) -> Result<Arc<dyn File>> {
+        self.open(path)
+    }
+
     /// Returns whether the file or directory exists.
     ///
     /// # Errors
@@ -167,6 +177,14 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// [`crate::Error::Locked`] if the directory is already locked; I/O errors.
     fn lock_dir(&self, dir: &Path) -> Result<Box<dyn DirLock>>;
 
+    /// Takes a lock that excludes [`FileSystem::lock_dir`]. Needs no permission to write.
+    ///
+    /// # Errors
+    /// As [`FileSystem::lock_dir`].
+    fn lock_dir_to_read(&self, dir: &Path) -> Result<Box<dyn DirLock>> {
+        self.lock_dir(dir)
+    }
+
     /// Returns the size of the disk that contains `dir`.
     fn space(&self, dir: &Path) -> DiskSpace;
 
@@ -175,7 +193,7 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// # Errors
     /// I/O errors.
     fn read(&self, path: &Path) -> Result<Vec<u8>> {
-        let file = self.open(path)?;
+        let file = self.open_to_read(path)?;
         let len = file.len()?;
         let mut bytes = vec![0; usize::try_from(len).unwrap_or(usize::MAX)];
         file.read_exact_at(&mut bytes, 0)?;

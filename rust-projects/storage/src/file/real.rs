@@ -20,12 +20,19 @@ const LOCK_WAIT: Duration = Duration::from_millis(250);
 pub struct RealFs;
 
 impl RealFs {
-    /// Waits up to five seconds until no process has locked `dir`. A killed process keeps its locks and ports until the
-    /// operating system has freed its memory.
-    pub fn wait_until_unlocked(self, dir: &Path) {
-        if let Ok(file) = fs::File::open(dir.join("LOCK")) {
+    /// Waits about five seconds until no process has locked `dir`. A killed process keeps its locks and ports until the
+    /// operating system has freed its memory. Calls `report` if the wait is longer than that of [`FileSystem::lock_dir`].
+    pub fn wait_until_unlocked(self, dir: &Path, report: impl FnOnce()) {
+        let stays_locked = |patience| {
+            let file = fs::File::open(dir.join("LOCK"));
+            file.is_ok_and(|file| {
+                RealLock::take(file, dir, fs::File::try_lock_shared, patience).is_err()
+            })
+        };
+        if stays_locked(2 * LOCK_WAIT) {
+            report();
             // The caller gets the error when it locks the directory.
-            let _ = RealLock::take(file, dir, PREDECESSOR_WAIT);
+            stays_locked(PREDECESSOR_WAIT);
         }
     }
 
@@ -127,12 +134,15 @@ struct RealLock {
     file: fs::File,
 }
 
+/// A function that tries to take an exclusive or a shared lock.
+type TryLock = fn(&fs::File) -> std::result::Result<(), fs::TryLockError>;
+
 impl RealLock {
     /// Locks `file`, which belongs to `dir`. Waits at most for `patience` if another process has the lock.
-    fn take(file: fs::File, dir: &Path, patience: Duration) -> Result<Self> {
+    fn take(file: fs::File, dir: &Path, try_lock: TryLock, patience: Duration) -> Result<Self> {
         let began = Instant::now();
         loop {
-            match file.try_lock() {
+            match try_lock(&file) {
                 Ok(()) => return Ok(Self { file }),
                 Err(fs::TryLockError::Error(source)) => return Err(Error::io("lock", dir, source)),
                 Err(_) if began.elapsed() >= patience => {
@@ -146,7 +156,18 @@ impl RealLock {
     }
 }
 
-impl DirLock for (RealLock, Option<RealLock>) {}
+impl DirLock for [Option<RealLock>; 2] {}
+
+/// Locks the directory `dir`, and its lock file if there is one.
+fn lock_dir(dir: &Path, file: Option<fs::File>, try_lock: TryLock) -> Result<Box<dyn DirLock>> {
+    let take = |file| RealLock::take(file, dir, try_lock, LOCK_WAIT);
+    let file = file.map(take).transpose()?;
+    // Lock the directory too, because an operator may remove the file. Some network file systems cannot do this.
+    match take(fs::File::open(dir).map_err(|source| Error::io("open", dir, source))?) {
+        Err(error @ Error::Locked { .. }) => Err(error),
+        directory => Ok(Box::new([file, directory.ok()])),
+    }
+}
 
 impl Drop for RealLock {
     fn drop(&mut self) {
@@ -163,6 +184,13 @@ impl FileSystem for RealFs {
 
     fn open(&self, path: &Path) -> Result<Arc<dyn File>> {
         open(path, false)
+    }
+
+    fn open_to_read(&self, path: &Path) -> Result<Arc<dyn File>> {
+        Ok(Arc::new(RealFile {
+            file: fs::File::open(path).map_err(|source| Error::io("open", path, source))?,
+            path: path.to_owned(),
+        }))
     }
 
     fn exists(&self, path: &Path) -> Result<bool> {
@@ -235,13 +263,12 @@ impl FileSystem for RealFs {
             .truncate(false)
             .open(&path)
             .map_err(|source| Error::io("open", &path, source))?;
-        let file = RealLock::take(file, dir, LOCK_WAIT)?;
-        // Lock the directory too, because an operator may remove the file. Some network file systems cannot do this.
-        let directory = fs::File::open(dir).map_err(|source| Error::io("open", dir, source))?;
-        match RealLock::take(directory, dir, LOCK_WAIT) {
-            Err(error @ Error::Locked { .. }) => Err(error),
-            directory => Ok(Box::new((file, directory.ok()))),
-        }
+        lock_dir(dir, Some(file), fs::File::try_lock)
+    }
+
+    fn lock_dir_to_read(&self, dir: &Path) -> Result<Box<dyn DirLock>> {
+        let file = fs::File::open(dir.join("LOCK")).ok();
+        lock_dir(dir, file, fs::File::try_lock_shared)
     }
 
     fn space(&self, dir: &Path) -> DiskSpace {

@@ -40,16 +40,21 @@ pub(super) enum Fate {
     SetAside,
 }
 
+/// Checks all files of `dir`. `will_write` is true if the caller changes the files while it holds the lock.
 pub(super) fn inspect(
     dir: &Path,
     files: &dyn FileSystem,
+    will_write: bool,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Inspection> {
     // Check the identity before taking the lock: locking creates a file, which must not happen in another owner's
     // directory.
     let mut findings = Vec::new();
     let identity_is_sound = check_identity(files, dir, &mut findings)?;
-    let lock = files.lock_dir(dir)?;
+    let lock = match will_write {
+        true => files.lock_dir(dir)?,
+        false => files.lock_dir_to_read(dir)?,
+    };
     let mut found = Vec::new();
     for path in files.list(dir)? {
         if let Some(id) = segment_id(&path) {
@@ -107,20 +112,24 @@ fn check_identity(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding
     };
     let path = Identity::path(dir);
     let exists = files.exists(&path)?;
-    let bytes = if exists { files.open(&path)?.len()? } else { 0 };
+    let bytes = if exists {
+        files.open_to_read(&path)?.len()?
+    } else {
+        0
+    };
     findings.push(Finding::new(FindingKind::Identity, &path, 0, bytes, what));
     Ok(false)
 }
 
-/// Adds a finding for each missing segment, or for a damaged list of segments.
+/// Adds a finding for each missing file, and for a damaged list of segments.
 fn check_list(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding>) -> Result<()> {
     for path in segment_list::missing(files, dir)? {
-        let what = segment_list::MISSING;
+        let what = segment_list::describe_missing(&path);
         findings.push(Finding::new(FindingKind::SegmentMissing, &path, 0, 0, what));
     }
     if segment_list::read(files, dir)?.is_none() {
         let path = segment_list::path(dir);
-        let bytes = files.open(&path)?.len()?;
+        let bytes = files.open_to_read(&path)?.len()?;
         let what = "the list of segments is damaged, so a missing segment cannot be noticed";
         findings.push(Finding::new(FindingKind::HintUnused, &path, 0, bytes, what));
     }
@@ -128,7 +137,7 @@ fn check_list(files: &dyn FileSystem, dir: &Path, findings: &mut Vec<Finding>) -
 }
 
 fn leftover(files: &dyn FileSystem, path: &Path) -> Result<Finding> {
-    let bytes = files.open(path)?.len()?;
+    let bytes = files.open_to_read(path)?.len()?;
     let what = "the file is left over from an interrupted compaction or repair";
     Ok(Finding {
         batches: Some(0),
@@ -152,7 +161,7 @@ enum HeaderState {
 
 impl Found {
     fn read(files: &dyn FileSystem, path: PathBuf, id: u32) -> Result<Self> {
-        let file = files.open(&path)?;
+        let file = files.open_to_read(&path)?;
         let len = file.len()?;
         let mut head = vec![0; len.min(HEADER_LEN as u64) as usize];
         read_block(&*file, &mut head, 0)?;
@@ -207,7 +216,7 @@ type Extent = (u64, u64);
 /// Reads a file, with zeros for the blocks that the disk fails to read. Also returns the location of those blocks.
 pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<u8>, Vec<Extent>)> {
     const BLOCK: usize = 4096;
-    let file = files.open(path)?;
+    let file = files.open_to_read(path)?;
     let mut bytes = vec![0; file.len()? as usize];
     let mut unreadable = Vec::new();
     if read_block(&*file, &mut bytes, 0)? {

@@ -211,6 +211,14 @@ impl LogEngine {
         self.shared.fit_reserve()
     }
 
+    /// Writes the list of segments now. Otherwise the background work writes it.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn list_segments(&self) -> Result<()> {
+        self.shared.list_segments()
+    }
+
     /// Does all background work that is due, in the calling thread. For engines opened without a background thread.
     ///
     /// # Errors

@@ -102,7 +102,11 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
 /// segment is missing.
 fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
     if let Some(path) = segment_list::missing(files, dir)?.first() {
-        return Err(Error::corrupt(path, 0, segment_list::MISSING));
+        return Err(Error::corrupt(
+            path,
+            0,
+            segment_list::describe_missing(path),
+        ));
     }
     let mut segments = Vec::new();
     let mut hints = Vec::new();

@@ -101,6 +101,11 @@ pub enum Action {
         /// New length of the file in bytes.
         len: u64,
     },
+    /// The list of segments was emptied; the engine writes a new one by itself.
+    ListCleared {
+        /// Path of the list.
+        path: PathBuf,
+    },
     /// A hint file was removed; the engine writes a new one by itself.
     HintRemoved {
         /// Path of the hint file.
@@ -144,7 +149,7 @@ fn run(
         fates,
         identity_is_sound,
         lock,
-    } = inspect(dir, &**files, progress)?;
+    } = inspect(dir, &**files, entropy.is_some(), progress)?;
     let mut repairer = Repairer {
         dir,
         files,
@@ -159,7 +164,7 @@ fn run(
     }
     let is_list_damaged = segment_list::read(&**files, dir)?.is_none();
     if is_list_damaged || lacks_segments(&report) || fates.contains(&Fate::SetAside) {
-        repairer.remove_hint(&segment_list::path(dir))?;
+        repairer.clear_list()?;
     }
     for (segment, fate) in report.segments.iter().zip(&fates) {
         let path = &segment.path;
@@ -219,6 +224,15 @@ impl Repairer<'_> {
             Segment::create_log(&**self.files, self.dir, id, entropy, len, len)?;
         }
         self.actions.push(Action::NewSegment { path });
+        Ok(())
+    }
+
+    fn clear_list(&mut self) -> Result<()> {
+        if self.entropy.is_some() {
+            segment_list::clear(&**self.files, self.dir)?;
+        }
+        let path = segment_list::path(self.dir);
+        self.actions.push(Action::ListCleared { path });
         Ok(())
     }
 

@@ -1,18 +1,24 @@
 //! The list of segments, which shows whether a segment is missing.
 //!
 //! A segment is added to the list after its file was created, and taken off the list before its file is removed. So
-//! each listed segment exists, also after a crash.
+//! each listed segment exists, also after a crash. In a directory of format 2, the list itself always exists.
 
 use std::path::{Path, PathBuf};
 
 use super::reserve::Purpose;
-use super::segment::segment_path;
+use super::segment::{segment_id, segment_path};
 use super::shared::{EngineInner, lock};
 use crate::file::FileSystem;
-use crate::{Error, Result};
+use crate::identity::UPGRADED_FORMAT;
+use crate::{Error, Identity, Result};
 
-/// The description of a missing segment, for error messages and reports.
-pub(super) const MISSING: &str = "the file is missing, although the list of segments contains it";
+/// Describes a result of [`missing`], for error messages and reports.
+pub(super) fn describe_missing(path: &Path) -> &'static str {
+    match segment_id(path) {
+        Some(_) => "the file is missing, although the list of segments contains it",
+        None => "the list of segments is missing, so segments may be missing too",
+    }
+}
 
 /// Returns the path of the list. Version 0.1 does not update the list, but removes a file with this extension. So the
 /// list cannot become outdated if that version opens the directory.
@@ -26,6 +32,9 @@ pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>
         return Ok(Some(Vec::new()));
     }
     let (bytes, _) = super::inspect::read_readable(files, &path(dir))?;
+    if bytes.is_empty() {
+        return Ok(Some(Vec::new()));
+    }
     let intact = bytes
         .split_last_chunk()
         .filter(|(ids, check)| crc32fast::hash(ids).to_le_bytes() == **check);
@@ -40,28 +49,27 @@ pub(super) fn write(files: &dyn FileSystem, dir: &Path, ids: &[u32]) -> Result<(
     files.write_durably(&path(dir), &bytes)
 }
 
-/// Removes the list, durably.
-fn remove(files: &dyn FileSystem, dir: &Path) -> Result<()> {
-    if files.exists(&path(dir))? {
-        files.remove(&path(dir))?;
-    }
+/// Replaces the list by an empty file, durably. This needs no disk space.
+pub(super) fn clear(files: &dyn FileSystem, dir: &Path) -> Result<()> {
+    files.create(&path(dir))?.sync_data()?;
     files.sync_dir(dir)
 }
 
-/// Returns the paths of the listed segments that do not exist.
+/// Returns the paths of the listed segments that do not exist. Returns the path of the list if the list does not exist
+/// although the format of the directory requires it.
 pub(super) fn missing(files: &dyn FileSystem, dir: &Path) -> Result<Vec<PathBuf>> {
     let existing = files.list(dir)?;
-    let listed = read(files, dir)?
-        .into_iter()
-        .flatten()
-        .map(|id| segment_path(dir, id));
-    Ok(listed
-        .filter(|path| existing.binary_search(path).is_err())
-        .collect())
+    let ids = read(files, dir)?.unwrap_or_default();
+    let mut paths: Vec<_> = ids.into_iter().map(|id| segment_path(dir, id)).collect();
+    if matches!(Identity::read(files, dir), Ok(Some(found)) if found.format >= UPGRADED_FORMAT) {
+        paths.push(path(dir));
+    }
+    paths.retain(|path| existing.binary_search(path).is_err());
+    Ok(paths)
 }
 
 impl EngineInner {
-    /// Writes the list of segments if it has changed. If the disk has no space for it, removes the old list.
+    /// Writes the list of segments if it has changed. If the disk has no space for it, empties the old list.
     pub(super) fn list_segments(&self) -> Result<()> {
         let mut listed = lock(&self.listed);
         let ids: Vec<_> = self
@@ -80,7 +88,7 @@ impl EngineInner {
             .reserve
             .retry(Purpose::Essential, || write(files, dir, &ids))
         {
-            Err(Error::DiskFull { .. }) => remove(files, dir),
+            Err(Error::DiskFull { .. }) => clear(files, dir),
             written => written.map(|()| *listed = ids),
         }
     }

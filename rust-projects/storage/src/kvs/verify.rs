@@ -122,7 +122,7 @@ impl Finding {
 pub enum FindingKind {
     /// The identity file is damaged or missing.
     Identity,
-    /// The list of segments contains a segment that does not exist.
+    /// A listed segment does not exist, or the list of segments is missing.
     SegmentMissing,
     /// A segment's header is damaged, but its content can be reconstructed.
     HeaderRestored,
@@ -191,5 +191,5 @@ pub fn verify(
     files: &dyn FileSystem,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Report> {
-    Ok(inspect(dir, files, progress)?.report)
+    Ok(inspect(dir, files, false, progress)?.report)
 }
