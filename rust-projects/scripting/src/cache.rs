@@ -44,6 +44,13 @@ pub(crate) fn get(reader: &dyn Reader, sha: &[u8]) -> Result<Option<Bytes>> {
     }
 }
 
+/// Returns true if the script with the hash `sha` is stored. Does not read its text.
+pub(crate) fn contains(reader: &dyn Reader, sha: &[u8]) -> Result<bool> {
+    Ok(sha.len() == HASH_DIGITS
+        && (reader.contains(&key(Source::Load, sha))?
+            || reader.contains(&key(Source::Eval, sha))?))
+}
+
 pub(crate) fn add(
     reader: &dyn Reader,
     script: &Script,

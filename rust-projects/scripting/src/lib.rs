@@ -19,8 +19,9 @@
 //! - `cache` stores the scripts for EVALSHA.
 //! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and `limits` stops it.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and Lua values.
-//! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is `cjson.decode`.
+//! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is `cjson.decode`, and `bit` is the library `bit`.
 
+mod bit;
 mod cache;
 mod calls;
 mod convert;
@@ -177,7 +178,7 @@ impl Interpreter {
             }
             (b"EXISTS", _) => {
                 let replies = args.iter().map(|sha| {
-                    let exists = cache::get(context.reader, sha)?.is_some();
+                    let exists = cache::contains(context.reader, sha)?;
                     Ok(Reply::Integer(exists.into()))
                 });
                 replies.collect::<Result<_>>().map(Reply::Array)

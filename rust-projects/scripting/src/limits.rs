@@ -1,7 +1,7 @@
 //! The limits on a script.
 
 use std::sync::OnceLock;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::Clock;
@@ -41,6 +41,8 @@ pub(crate) struct Guard {
     clock: Clock,
     deadline_us: AtomicU64,
     exceeded: OnceLock<Limit>,
+    /// Total size of the errors of Rust functions so far. They are outside of Lua's memory, but only Lua's garbage collector frees them.
+    error_bytes: AtomicUsize,
 }
 
 impl Guard {
@@ -49,7 +51,19 @@ impl Guard {
             clock,
             deadline_us: AtomicU64::new(u64::MAX),
             exceeded: OnceLock::new(),
+            error_bytes: AtomicUsize::new(0),
         }
+    }
+
+    /// Counts an error of a Rust function. Its stack trace contains names that the script has chosen, so it can be long.
+    pub(crate) fn count_error(&self, error: &mlua::Error) {
+        self.error_bytes
+            .fetch_add(error.to_string().len(), Ordering::Relaxed);
+    }
+
+    /// Returns the memory of `lua` and of its errors, in bytes.
+    pub(crate) fn memory_bytes(&self, lua: &mlua::Lua) -> usize {
+        lua.used_memory() + self.error_bytes.load(Ordering::Relaxed)
     }
 
     pub(crate) fn set_deadline(&self, deadline: Duration) {

@@ -2,7 +2,7 @@
 --
 -- The time limit is checked between Lua instructions, but not inside Lua's C functions. So this file replaces each C function that can run long.
 
-local host, null = ...
+local host, bit, null = ...
 local check_time, find = host.check_time, host.find
 local byte, format, sub = string.byte, string.format, string.sub
 local concat, sort = table.concat, table.sort
@@ -259,7 +259,7 @@ local globals = {
   rawequal = rawequal, rawget = rawget, rawset = rawset, select = select, setmetatable = setmetatable,
   tonumber = tonumber, tostring = tostring, type = type,
   pcall = safe_pcall, xpcall = safe_xpcall, unpack = safe_unpack,
-  cjson = cjson, math = numbers, redis = redis, server = redis, string = strings, table = tables,
+  bit = bit, cjson = cjson, math = numbers, redis = redis, server = redis, string = strings, table = tables,
 }
 
 local environment_rules = { __metatable = false }
@@ -268,6 +268,7 @@ local environment_rules = { __metatable = false }
 function environment_rules.__index(environment, name)
   if name == "_G" then return environment end
   local value = globals[name]
+  if name == "struct" or name == "cmsgpack" then error("this server does not have the Lua library '" .. name .. "': use cjson or string instead", 2) end
   if value == nil then error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end
   if type(value) == "table" then
     local copy = {}

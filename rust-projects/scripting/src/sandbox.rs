@@ -16,7 +16,7 @@ use wire::Reply;
 use crate::calls::Calls;
 use crate::limits::{Guard, Limit, MAX_MEMORY_BYTES};
 use crate::script::{Script, sha1_hex};
-use crate::{Clock, Failure, Result, convert, json, pattern};
+use crate::{Clock, Failure, Result, bit, convert, json, pattern};
 
 /// The name of every script in error messages, as in Redis.
 const SCRIPT_NAME: &str = "@user_script";
@@ -71,7 +71,7 @@ impl Sandbox {
             ),
         ])?;
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
-        let run = setup.call((host, Value::NULL))?;
+        let run = setup.call((host, bit::library(&lua, &guard)?, Value::NULL))?;
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
         let timer = Arc::clone(&guard);
         lua.set_global_hook(triggers, move |_, _| {
@@ -88,7 +88,7 @@ impl Sandbox {
     }
 
     pub(crate) fn is_reusable(&self) -> bool {
-        self.guard.exceeded().is_none() && self.lua.used_memory() <= MAX_KEPT_BYTES
+        self.guard.exceeded().is_none() && self.guard.memory_bytes(&self.lua) <= MAX_KEPT_BYTES
     }
 
     pub(crate) fn compile(&self, script: &Script) -> Result<Function> {
@@ -175,6 +175,12 @@ fn function<A: FromLuaMulti + 'static, R: IntoLuaMulti + 'static>(
 /// Returns the value that a script sees for a caught error, and whether it begins with an error code. Fails if the script has exceeded a limit.
 fn catch(lua: &Lua, error: Value, guard: &Guard) -> mlua::Result<(Value, bool)> {
     guard.check()?;
+    if let Value::Error(error) = &error {
+        guard.count_error(error);
+    }
+    if guard.memory_bytes(lua) > MAX_MEMORY_BYTES {
+        return Err(guard.stop(Limit::Memory));
+    }
     let (message, has_code) = match &error {
         Value::String(text) if *text == "not enough memory" => {
             return Err(guard.stop(Limit::Memory));

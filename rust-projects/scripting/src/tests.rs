@@ -105,6 +105,7 @@ fn script_cannot_evade_the_time_limit() {
         "table.insert({}, -2 ^ 31, 1)",
         "table.sort({('a'):rep(7000):byte(1, -1)}, rawequal)",
         "math.max(('a'):rep(7900):byte(1, -1))",
+        "bit.bor(('a'):rep(7900):byte(1, -1))",
         "cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')",
     ] {
         let code = format!("local function spin() while true do end end {code}");
@@ -156,6 +157,15 @@ fn script_cannot_evade_the_memory_limits() {
     }
 }
 
+/// Each error contains the name of the called function, and is stored outside of Lua's memory.
+#[test]
+fn caught_errors_count_towards_the_memory_limit() {
+    let name = "f".repeat(30_000);
+    let code =
+        format!("local {name} = redis.call for i = 1, 3000 do pcall(function() {name}() end) end");
+    Store::new(stopped_clock).expect_stop(&code, Limit::Memory);
+}
+
 #[test]
 fn script_cannot_reach_dangerous_functions() {
     let store = Store::new(stopped_clock);
@@ -166,6 +176,14 @@ fn script_cannot_reach_dangerous_functions() {
     }
     let hidden = "return string.dump or ('').dump or ('').gfind or getmetatable('') or getmetatable(_G) or 7";
     assert_eq!(store.eval(hidden), ":7");
+}
+
+#[test]
+fn error_names_a_missing_library_of_redis() {
+    for name in ["struct", "cmsgpack"] {
+        let reply = Store::new(stopped_clock).eval(&format!("return {name}.pack('')"));
+        assert!(reply.contains(&format!("not have the Lua library '{name}'")));
+    }
 }
 
 #[test]
