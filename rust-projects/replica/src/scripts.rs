@@ -12,6 +12,9 @@
 //! The results are proposed only if the log still ends with the same entry. By Raft's log matching property, every server then applies them to exactly
 //! the state from which they were computed. If the log has grown, for example by a membership change, the scripts run again.
 //!
+//! A single Lua operation cannot be interrupted, and can take minutes. So the leader abandons a job that is not finished in time: the other writes
+//! continue, and all scripts are refused until the job has ended.
+//!
 //! Scripts never conflict with each other or with other writes, and one round of replication serves all that wait. Reads do not wait.
 
 use std::collections::VecDeque;
@@ -40,7 +43,10 @@ enum Phase {
     #[default]
     Open,
     Draining,
-    Running(LogId),
+    /// A job runs on the state after this entry, since this time.
+    Running(LogId, Time),
+    /// A job still runs on the state after this entry, but its result will be dropped.
+    Abandoned(LogId),
 }
 
 /// The requests that wait on the leader because of scripts.
@@ -59,7 +65,7 @@ pub(crate) struct ScriptQueue {
 impl ScriptQueue {
     /// Returns true while the leader should not add entries to its log.
     pub(crate) fn holds_log(&self) -> bool {
-        self.phase != Phase::Open
+        matches!(self.phase, Phase::Draining | Phase::Running(..))
     }
 }
 
@@ -154,11 +160,14 @@ impl Replica {
             return Ok(());
         }
         self.drop_former_term()?;
-        if self.scripts.waiting.items.is_empty() || matches!(self.scripts.phase, Phase::Running(_))
-        {
-            return Ok(());
+        // The waiting writes need the rest of `give_up` to be committed.
+        let max_job_time = self.settings.give_up * 3 / 5;
+        match self.scripts.phase {
+            _ if self.scripts.waiting.items.is_empty() => return Ok(()),
+            Phase::Running(_, began) if self.now.time < began + max_job_time => return Ok(()),
+            Phase::Running(base, _) | Phase::Abandoned(base) => return self.abandon_job(base),
+            Phase::Open | Phase::Draining => self.scripts.phase = Phase::Draining,
         }
-        self.scripts.phase = Phase::Draining;
         let is_applied = self.machine.applied() == self.core.last();
         let Some(now) = self.entry_time().filter(|_| is_applied) else {
             // On a full disk, the log may be applied only after one of the waiting writes has deleted data.
@@ -176,15 +185,26 @@ impl Replica {
         let waiting = self.scripts.waiting.items.iter().take(MAX_JOB_REQUESTS);
         let requests = waiting.map(|(_, attempt, request)| (attempt.origin, request));
         self.scripts.job = Some(Job::new(&self.machine, now.steady_ms, requests)?);
-        self.scripts.phase = Phase::Running(self.core.last());
+        self.scripts.phase = Phase::Running(self.core.last(), self.now.time);
+        Ok(())
+    }
+
+    /// Refuses all waiting scripts, and proposes the writes that have waited.
+    fn abandon_job(&mut self, base: LogId) -> Result<(), MachineError> {
+        let waiting = self.scripts.waiting.take(usize::MAX).into_iter();
+        self.refuse_attempts(waiting.map(|(attempt, _)| attempt), Refused::Busy);
+        self.open_log()?;
+        self.scripts.phase = Phase::Abandoned(base);
         Ok(())
     }
 
     /// Proposes the results of a job if they are still valid, and then the writes that have waited.
     pub(crate) fn finish_scripts(&mut self, result: JobResult) -> Result<(), MachineError> {
         self.drop_former_term()?;
-        if self.scripts.phase != Phase::Running(result.base) {
-            return Ok(());
+        match self.scripts.phase {
+            Phase::Running(base, _) if base == result.base => {}
+            Phase::Abandoned(base) if base == result.base => return self.open_log(),
+            _ => return Ok(()),
         }
         if self.core.last() == result.base {
             self.propose_results(result)?;

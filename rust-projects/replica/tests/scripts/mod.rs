@@ -97,9 +97,29 @@ fn script_that_has_waited_too_long_is_refused() {
     let mut cluster = Cluster::new(|_| {});
     cluster.write(cluster.leader(), INCREMENT);
     let late = cluster.write(cluster.leader(), INCREMENT);
-    cluster.pass(3000);
+    cluster.pass(2700);
     assert_eq!(run_jobs(&mut cluster), 1);
     assert_eq!(cluster.answer(late), Some(Answer::Refused(Refused::Busy)));
+}
+
+#[test]
+fn script_that_does_not_end_blocks_only_other_scripts() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let endless = cluster.write(follower, INCREMENT);
+    cluster.pass(100);
+    let late_result = run_job(&mut cluster, leader).unwrap();
+    let write = cluster.write(follower, "INCRBY n 10");
+    cluster.pass(4000);
+    assert_eq!(number(&mut cluster, write), 10);
+    let next = cluster.write(leader, INCREMENT);
+    for script in [endless, next] {
+        assert_eq!(cluster.answer(script), Some(Answer::Refused(Refused::Busy)));
+    }
+    cluster.step(leader, Event::Executed(late_result));
+    let script = cluster.write(leader, INCREMENT);
+    run_jobs(&mut cluster);
+    assert_eq!(number(&mut cluster, script), 11);
 }
 
 #[test]
