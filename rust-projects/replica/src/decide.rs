@@ -127,7 +127,11 @@ pub(crate) fn read(
             Ok(command) => {
                 let read_before = budget.read_bytes();
                 context.database = command.database_after(&context);
+                budget.charge_scan(&command, arguments, 0);
                 let executed = commands::execute(&command, &context, &mut Batch::new());
+                if let Ok(reply) = &executed {
+                    budget.charge_reply(&command, reply, read_before);
+                }
                 match budget.is_exceeded() {
                     // Alone, the command may stay within the limit.
                     true if read_before > 0 => break,
@@ -263,15 +267,8 @@ fn execute(
         expired: None,
     };
     let reply = commands::execute(command, &Context { reader, ..context }, changes)?;
-    // Gaps in a large value are not read from the engine, but they need memory and time too. MGET fails only after it has built the longest reply.
     if context.version > Version::V0_1 {
-        let built = match (command.name(), &reply) {
-            ("MGET", Reply::Error(_)) => context.max_reply_bytes,
-            _ => reply_bytes(&reply),
-        };
-        budget
-            .read_bytes
-            .fetch_max(before + built, Ordering::Relaxed);
+        budget.charge_reply(command, &reply, before);
     }
     Ok(reply)
 }
@@ -380,6 +377,16 @@ impl Budget {
             bytes_per_change * unwritten + for_pattern,
             Ordering::Relaxed,
         );
+    }
+
+    /// Counts at least the size of `reply` for a command that began when `before` bytes were read. Gaps in a large value are not read from the
+    /// engine, but they need memory and time too. MGET fails only after it has built the longest reply.
+    fn charge_reply(&self, command: &Command<'_>, reply: &Reply, before: usize) {
+        let built = match reply {
+            Reply::Error(_) if command.name() == "MGET" => MAX_REPLY_BYTES,
+            _ => reply_bytes(reply),
+        };
+        self.read_bytes.fetch_max(before + built, Ordering::Relaxed);
     }
 
     /// Counts a record of this size as read. Returns an error if the limit is then exceeded.

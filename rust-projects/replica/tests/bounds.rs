@@ -177,6 +177,20 @@ fn reads_of_large_values_are_answered_over_several_steps() {
 }
 
 #[test]
+fn long_patterns_and_gaps_in_values_end_a_read_early() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    cluster.write(1, "SETRANGE gaps 100000000 x");
+    cluster.pass(100);
+    let keys = format!("KEYS {}", "*".repeat(60_000));
+    for (client, words) in (1001..).zip([&keys, "MGET gaps gaps gaps"]) {
+        cluster.step(1, Event::Read(client, vec![request(words); 20].concat()));
+        cluster.pass(100);
+        let answer = cluster.answer(client);
+        assert!(matches!(answer, Some(Answer::Replies(replies)) if replies.len() < 20));
+    }
+}
+
+#[test]
 fn long_patterns_count_towards_the_limit_on_reads() {
     let mut cluster = Cluster::of(1, 1..=1, |_| {});
     let scan = request(&format!("SCAN 0 MATCH {}", "*".repeat(60_000)));
