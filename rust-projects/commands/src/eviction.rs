@@ -111,7 +111,7 @@ impl Evictor {
     pub(crate) fn new(limit: MemoryLimit) -> Self {
         Self {
             limit,
-            recency: (limit.policy == Policy::AllKeysLru).then(Recency::default),
+            recency: (limit.policy == Policy::AllKeysLru).then(|| Recency::new(limit.max_bytes)),
             written: 0,
             room: None,
             is_full: false,

@@ -30,9 +30,26 @@ pub(crate) struct Recency {
     reported: u64,
     /// All stored keys before this one are in `last_use`.
     first_unused: Bytes,
+    /// Total [`cost`] of the keys in `last_use`.
+    bytes: u64,
+    /// The value of `bytes` above which the oldest keys are forgotten. Otherwise, keys that a failed script has written and read would stay forever.
+    max_bytes: u64,
+}
+
+/// Returns the size of `key` for [`Recency::bytes`]. It is less than the size that the memory limit counts.
+fn cost(key: &[u8]) -> u64 {
+    key.len() as u64 + 64
 }
 
 impl Recency {
+    /// Creates an empty order for data with a memory limit of `data_bytes`.
+    pub(crate) fn new(data_bytes: u64) -> Self {
+        Self {
+            max_bytes: data_bytes.saturating_mul(2),
+            ..Self::default()
+        }
+    }
+
     /// Makes `key` the most recently used key.
     pub(crate) fn touch(&mut self, key: &[u8], is_read: bool) {
         self.uses += 1;
@@ -46,10 +63,18 @@ impl Recency {
                 // Copy the key, because it may share a large buffer.
                 let key = Bytes::copy_from_slice(key);
                 self.last_use.insert(key.clone(), self.uses);
+                self.bytes += cost(&key);
                 key
             }
         };
         self.by_use.insert(self.uses, (key, is_read));
+        while self.bytes > self.max_bytes
+            && let Some((_, (oldest, _))) = self.by_use.pop_first()
+        {
+            self.last_use.remove(&oldest);
+            self.bytes -= cost(&oldest);
+            self.first_unused.clear();
+        }
     }
 
     pub(crate) fn record(&mut self, ops: &[Op]) {
@@ -60,12 +85,14 @@ impl Recency {
                 }
                 Op::Delete { key } => {
                     if let Some(last) = self.last_use.remove(key) {
+                        self.bytes -= cost(key);
                         self.by_use.remove(&last);
                     }
                 }
                 Op::DeleteRange { range } if !range.is_empty() => {
                     let bounds = (range.start.clone(), range.end.clone());
-                    for (_, last) in self.last_use.extract_if(bounds, |_, _| true) {
+                    for (key, last) in self.last_use.extract_if(bounds, |_, _| true) {
+                        self.bytes -= cost(&key);
                         self.by_use.remove(&last);
                     }
                 }

@@ -117,3 +117,16 @@ fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
     store.call("PERSIST d");
     assert_eq!(eviction.apply(&store.data, &mut Batch::new()).unwrap(), 0);
 }
+
+/// A script can write and read keys, and then fail.
+#[test]
+fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
+    let (store, mut unwritten) = (Store::new(), Store::new());
+    limit(&store, Policy::AllKeysLru);
+    for number in 0..100 {
+        let key = format!("{number:10000}");
+        unwritten.run(&["SET", &key, ""]);
+        store.decide(&unwritten.data, &["GET", &key]);
+    }
+    assert!(store.local.take_reads().len() <= 70);
+}
