@@ -225,15 +225,16 @@ impl ClientHandler {
     async fn plan(&mut self, requests: &mut Requests) -> Next {
         let mut bytes = 0;
         while let Some(request) = requests.take() {
-            let name = request.args.first();
-            if name.is_some_and(|name| name.eq_ignore_ascii_case(b"INFO")) {
-                self.host.status = self.inbox.status().await;
-            }
-            if name.is_some_and(|name| name.eq_ignore_ascii_case(b"SELECT")) {
-                self.learn_version().await;
-            }
-            if name.is_some_and(|name| Failover::is_needed_for(name)) && self.is_allowed() {
-                self.host.failover.refresh(&self.inbox, &self.session).await;
+            // A client without the password must not cause work for the node's thread.
+            match request.args.first().filter(|_| self.is_allowed()) {
+                Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
+                    self.host.status = self.inbox.status().await
+                }
+                Some(name) if name.eq_ignore_ascii_case(b"SELECT") => self.learn_version().await,
+                Some(name) if Failover::is_needed_for(name) => {
+                    self.host.failover.refresh(&self.inbox, &self.session).await
+                }
+                _ => {}
             }
             bytes += size(&request.args);
             let admitted = self
@@ -294,7 +295,7 @@ impl ClientHandler {
     /// Finds out whether the cluster has more than one database. If this node's state is at version 0.1, it may be outdated, so the leader is asked too.
     async fn learn_version(&mut self) {
         for kind in [Consistency::StaleRead, self.kind(false)] {
-            if self.is_allowed() && self.host.version == Version::V0_1 {
+            if self.host.version == Version::V0_1 {
                 let answer = self.inbox.ask(vec![select(1)], kind).await;
                 if matches!(answer, Answer::Replies(replies) if replies == [Reply::OK]) {
                     self.host.version = Version::V0_2;
@@ -579,10 +580,11 @@ mod tests {
     use crate::node::cluster_state::ClusterState;
     use crate::node::request_queue::{Limit, NodeRequest};
 
-    async fn start(inbox: NodeHandle) -> std::net::SocketAddr {
+    async fn start(inbox: NodeHandle, password: Option<&[u8]>) -> std::net::SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
-        let guard = Access::default().guard(addr, addr).unwrap();
+        let mut guard = Access::default().guard(addr, addr).unwrap();
+        guard.password = password.and_then(secrets::Secret::new).map(Arc::new);
         let shared = Shared::new(ClusterState::default());
         tokio::spawn(serve(
             listener,
@@ -602,7 +604,7 @@ mod tests {
             bytes: 1 << 20,
         };
         let (inbox, incoming) = NodeHandle::with_limits(limit, limit);
-        let mut client = TcpStream::connect(start(inbox).await).await.unwrap();
+        let mut client = TcpStream::connect(start(inbox, None).await).await.unwrap();
         let pipeline = b"SET a 1\r\nEVAL return 0\r\nEVALSHA f 0\r\nDEL a\r\n";
         client.write_all(pipeline).await.unwrap();
         for name in ["SET", "EVAL", "EVALSHA", "DEL"] {
@@ -617,6 +619,28 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn client_without_the_password_cannot_reach_the_node_thread() {
+        let limit = Limit {
+            count: 10,
+            bytes: 1 << 20,
+        };
+        let (inbox, incoming) = NodeHandle::with_limits(limit, limit);
+        let mut client = TcpStream::connect(start(inbox, Some(b"s3cret")).await)
+            .await
+            .unwrap();
+        client
+            .write_all(b"INFO\r\nSELECT 1\r\nROLE\r\nQUIT\r\n")
+            .await
+            .unwrap();
+        let mut replies = String::new();
+        let read =
+            tokio::time::timeout(Duration::from_secs(30), client.read_to_string(&mut replies));
+        read.await.unwrap().unwrap();
+        assert_eq!(replies.matches("-NOAUTH").count(), 3);
+        assert!(incoming.try_next().is_none());
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn redis_command_returns_busy_when_the_queue_is_full() {
         let clients = Limit {
@@ -624,7 +648,7 @@ mod tests {
             bytes: 1 << 20,
         };
         let (inbox, incoming) = NodeHandle::with_limits(clients, clients);
-        let addr = start(inbox).await;
+        let addr = start(inbox, None).await;
         let mut first = TcpStream::connect(addr).await.unwrap();
         first.write_all(b"SET first x\r\n").await.unwrap();
         // Take the request in place of the node's thread, and do not answer it yet.
