@@ -7,7 +7,6 @@
 use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
@@ -98,7 +97,6 @@ impl Executor {
             now: state.time.clock.now(),
             has_failed: self.committer.has_failed(),
             read_bytes: AtomicUsize::new(0),
-            script_time: Duration::ZERO,
             state,
         }
     }
@@ -145,8 +143,6 @@ pub(crate) struct Pipeline<'a> {
     /// True after a failed commit. The engine then refuses writes, and reads must not return changes that were never acknowledged.
     has_failed: bool,
     read_bytes: AtomicUsize,
-    /// Time that the scripts of the requests so far have taken.
-    pub(crate) script_time: Duration,
 }
 
 impl Pipeline<'_> {
@@ -197,7 +193,7 @@ impl Pipeline<'_> {
             Ok(Decision::Close(reply)) => (reply, AfterReply::Close),
             Err(error) => (error.to_reply(), AfterReply::GoOn),
         };
-        self.script_time += state.scripts.end_request();
+        state.scripts.end_request();
         let pending = state.pending.get_mut();
         if session.reply_protocol() != protocol {
             // HELLO and CLIENT REPLY affect later replies only, so finish the earlier replies first.

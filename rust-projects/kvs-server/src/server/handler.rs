@@ -17,8 +17,8 @@ const BURST_REQUESTS: usize = 1024;
 const BURST_REPLY_BYTES: usize = 1 << 20;
 /// Number of bytes read from the engine after which a burst ends, so that other connections do not wait long.
 const BURST_READ_BYTES: usize = 64 << 20;
-/// Time spent in scripts after which a burst ends.
-const BURST_SCRIPT_TIME: Duration = Duration::from_millis(10);
+/// Time after which a burst ends. Scripts, patterns and gaps in large values take time although they read little.
+const BURST_TIME: Duration = Duration::from_millis(50);
 
 /// The part of a connection that executes the client's requests.
 pub(crate) struct ClientHandler {
@@ -60,6 +60,7 @@ impl ClientHandler {
         }
         let mut count = 0;
         let mut began = coarse_time();
+        let deadline = began + BURST_TIME;
         let next = loop {
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
             let (session, ended) = (&self.session, coarse_time());
@@ -80,7 +81,7 @@ impl ClientHandler {
             if count == BURST_REQUESTS
                 || replies.len() >= BURST_REPLY_BYTES
                 || burst.read_bytes() >= BURST_READ_BYTES
-                || burst.script_time >= BURST_SCRIPT_TIME
+                || ended >= deadline
             {
                 break Next::Again;
             }
