@@ -8,7 +8,7 @@ use wire::Reply;
 
 use crate::command::wrong_arity;
 use crate::error::{NOT_AN_INTEGER, Outcome, SYNTAX, Stop, refuse};
-use crate::keyspace::{self, Column, Slot};
+use crate::keyspace::{self, Column, Head, Slot};
 use crate::number::parse_i64;
 use crate::options::upper;
 use crate::{Context, Database, Version};
@@ -38,20 +38,24 @@ pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> O
 
 /// `EXISTS key ...`: returns the number of existing keys; a repeated key counts each time.
 pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let mut present = 0;
-    for key in &args[1..] {
-        present += i64::from(context.look_up(key)?.is_some());
-    }
-    Ok(Reply::Integer(present))
+    count_keys(&args[1..], |key| context.look_up(key))
 }
 
 /// `TOUCH key ...`: marks the keys as recently used, and returns the number of existing keys.
 pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
-    let mut present = 0;
-    for key in &args[1..] {
-        present += i64::from(context.use_key(key)?.is_some());
+    count_keys(&args[1..], |key| context.use_key(key))
+}
+
+/// Counts the keys that exist. Reads a repeated key only once, because a short request could otherwise read gigabytes.
+fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Head>>) -> Outcome {
+    let (mut found, mut count) = (BTreeSet::new(), 0);
+    for key in keys {
+        if found.contains(key) || read(key)?.is_some() {
+            found.insert(key);
+            count += 1;
+        }
     }
-    Ok(Reply::Integer(present))
+    Ok(Reply::Integer(count))
 }
 
 /// `TYPE key`: returns `string`, or `none` if there is no key.

@@ -244,3 +244,10 @@ fn transaction_that_takes_too_long_changes_nothing() {
         assert_eq!([is_late, batch.is_empty()], [is_refused; 2], "{scans}");
     }
 }
+
+#[test]
+fn config_get_refuses_long_patterns() {
+    let args = words(&format!("CONFIG GET{}", " ????".repeat(1000)));
+    let reply = handle(&mut Session::new(1), &Broken, &mut Batch::new(), &args);
+    assert!(matches!(reply, Ok(Reply::Error(text)) if text.contains("patterns")));
+}

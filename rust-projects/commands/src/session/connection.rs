@@ -22,6 +22,8 @@ const DEFAULT_USER: &[u8] = b"default";
 const MAX_NAME_BYTES: usize = 1024;
 /// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
 const MAX_INFO_SECTIONS: usize = 64;
+/// Maximum length of all patterns of CONFIG GET, in bytes. Compiling a pattern takes up to a microsecond for each byte.
+const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
 
 impl Session {
     /// Executes a command about the connection that needs neither data nor watched keys.
@@ -298,6 +300,12 @@ pub(super) fn text(text: String) -> Reply {
 
 /// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.
 fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+    let bytes: usize = args[2..].iter().map(|pattern| pattern.len() + 1).sum();
+    if bytes > MAX_CONFIG_PATTERN_BYTES {
+        return Reply::error(format!(
+            "ERR the patterns take more than {MAX_CONFIG_PATTERN_BYTES} bytes: ask for fewer settings at a time"
+        ));
+    }
     let parameters = host.config();
     let mut is_wanted = vec![false; parameters.len()];
     for pattern in &args[2..] {

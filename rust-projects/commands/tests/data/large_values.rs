@@ -89,3 +89,12 @@ fn plain_set_and_dbsize_read_no_records() {
         assert_eq!(reader.read().keys, 0, "{line}");
     }
 }
+
+#[test]
+fn repeated_key_in_one_command_is_read_once() {
+    let store = with_large_value(Version::LATEST);
+    for name in ["EXISTS", "TOUCH"] {
+        let [once, repeated] = ["k", "k k k"].map(|keys| cost(&store, &format!("{name} {keys}")));
+        assert_eq!(once, repeated, "{name}");
+    }
+}

@@ -123,7 +123,7 @@ fn write_commands_that_read_too_much_are_refused() {
 fn read_commands_beyond_the_read_limit_are_refused() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
-    let many = format!("EXISTS{}", " large".repeat(1000));
+    let many = format!("MGET{}", " large".repeat(1000));
     let replies = apply(&mut machine, &[entry(2, 1, &["SET a 1", &many, "INCR a"])]);
     assert!(is_refused(&replies[1]));
     assert_eq!((&replies[0], &replies[2]), (&Reply::OK, &Reply::Integer(2)));
@@ -159,10 +159,10 @@ fn request_that_reads_much_data_is_answered_in_parts() {
 fn single_read_command_that_reads_too_much_is_refused() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
-    let mut exists = vec![Bytes::from("large"); 1000];
-    exists[0] = "EXISTS".into();
+    let mut mget = vec![Bytes::from("large"); 1000];
+    mget[0] = "MGET".into();
     let keys = vec!["KEYS".into(), "*".into()];
-    let decided = machine.read(&vec![exists, keys], machine.time()).unwrap();
+    let decided = machine.read(&vec![mget, keys], machine.time()).unwrap();
     assert!(is_refused(&decided.replies[0]));
 }
 

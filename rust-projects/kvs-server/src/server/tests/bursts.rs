@@ -175,16 +175,17 @@ fn after_a_failed_sync_pipelined_commands_can_only_read() {
 fn pipeline_of_large_reads_does_not_block_other_clients() {
     let server = TestServer::start(SyncPolicy::Never);
     let (mut reader, mut writer) = (server.send(""), server.send(""));
-    expect(
-        &mut reader,
-        &[&format!("SET k {}", "x".repeat(60_000))],
-        &["+OK"],
-    );
+    let keys = (0..50).map(|number| format!(" k{number}"));
+    for key in keys.clone() {
+        let set = format!("SET{key} {}", "x".repeat(60_000));
+        expect(&mut reader, &[&set], &["+OK"]);
+    }
     // Block the server's only thread until both requests have arrived.
     let (sent, has_sent) = std::sync::mpsc::channel::<()>();
     let wait = move || assert!(has_sent.recv().is_err(), "only the end is sent");
     server.blocking.send(Box::new(wait)).unwrap();
-    let pipeline = format!("EXISTS{}\r\n", " k".repeat(50)).repeat(32) + "EXISTS marker\r\n";
+    let pipeline =
+        format!("EXISTS{}\r\n", String::from_iter(keys)).repeat(32) + "EXISTS marker\r\n";
     reader.write_all(pipeline.as_bytes()).unwrap();
     writer.write_all(b"SET marker x\r\n").unwrap();
     drop(sent);
