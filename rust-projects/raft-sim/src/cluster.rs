@@ -72,7 +72,6 @@ pub enum Notification {
 
 /// An event in the queue.
 #[derive(Debug)]
-#[allow(clippy::large_enum_variant, reason = "the queue holds few events")]
 pub(crate) enum ScheduledEvent {
     Tick(NodeId),
     Deliver {
@@ -84,7 +83,7 @@ pub(crate) enum ScheduledEvent {
     /// The next chunk of a snapshot arrives at its receiver.
     Stage(Transfer),
     /// All chunks of a snapshot have arrived, and are durable.
-    ReceivedSnapshot(Transfer, ReceivedSnapshot),
+    ReceivedSnapshot(Transfer, Box<ReceivedSnapshot>),
     /// An event on one server, planned after the server's start number `boot`. It is ignored if the server has stopped since then.
     Local {
         node: NodeId,

@@ -189,8 +189,10 @@ impl Cluster {
             self.queue.push(later, ScheduledEvent::Stage(transfer));
         } else {
             let staged = receiving.finish().map_err(failed)?;
-            self.queue
-                .push(later, ScheduledEvent::ReceivedSnapshot(transfer, staged));
+            self.queue.push(
+                later,
+                ScheduledEvent::ReceivedSnapshot(transfer, Box::new(staged)),
+            );
         }
         Ok(())
     }
