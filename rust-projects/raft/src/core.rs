@@ -96,6 +96,13 @@ impl Start {
             self.configuration = configuration.clone();
             self.entries.clear();
         }
+        // A snapshot can come from a term that this server has not stored. The new term need not be written: each start computes it again.
+        if state.term > self.hard_state.term {
+            self.hard_state = HardState {
+                term: state.term,
+                voted_for: None,
+            };
+        }
         !is_held
     }
 

@@ -124,6 +124,16 @@ fn restart_discards_a_log_that_conflicts_with_the_snapshot() {
     }
 }
 
+#[test]
+fn restart_raises_the_term_to_that_of_the_snapshot() {
+    let mut cluster = follower();
+    cluster.tell(1, 2, 5, snapshot(4, 9));
+    for _ in 0..2 {
+        cluster.crash(2);
+        assert_eq!(cluster.core(2).hard_state().term, 4);
+    }
+}
+
 /// After a usual crash, the log contains the last applied entry and later ones. The restart then keeps all entries.
 #[test]
 fn restart_keeps_a_log_that_contains_the_last_applied_entry() {
