@@ -4,7 +4,7 @@
 
 mod support;
 
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 
 use support::place;
 use test_support::{
@@ -149,6 +149,16 @@ fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
     place.ask(1, &["GET", "photo"]);
     nodes[2].kill();
     assert_repaired(&place, &mut nodes[1], "precious");
+}
+
+#[test]
+fn repair_asks_all_nodes_although_the_first_ones_hang() {
+    let (place, _nodes) = cluster_with_damaged_value(true);
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (hanging, working) = (hanging.local_addr().unwrap(), place.peer_addr(3));
+    let peers = format!("--peer=1={hanging},3={hanging},4={working}");
+    let _node = place.start_with(2, &[peers]);
+    place.logs(2, "repaired the state");
 }
 
 #[test]

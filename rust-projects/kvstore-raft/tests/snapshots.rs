@@ -173,7 +173,7 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
 }
 
 #[test]
-fn old_state_is_deleted_if_a_snapshot_needs_its_space() {
+fn old_state_is_deleted_only_if_a_majority_has_the_data() {
     let place = place(3, 3);
     let Ok(_disk) = SmallDisk::mount(&place.data_dir(3), 32) else {
         return test_support::skip("no small disk can be mounted");
@@ -189,7 +189,12 @@ fn old_state_is_deleted_if_a_snapshot_needs_its_space() {
     write_all(3, &old);
     nodes[2].terminate().unwrap();
     write_all(1, &new);
+    nodes[1].terminate().unwrap();
     nodes[2].restart().unwrap();
+    place.logs(3, "keeping the old state");
+    let log = fs::read_to_string(place.log(3)).unwrap();
+    assert!(!log.contains("deleting the old state"), "{log}");
+    nodes[1].restart().unwrap();
     place.logs(3, "deleting the old state");
     assert!(place.ask(3, &["GET", "0"]) == Reply::bulk(new));
 }

@@ -13,7 +13,7 @@ use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::peer_server::{Peer, PeerServer};
 use raft::{Message, NodeId, Refused};
-use replica::{PeerMessage, Registry, Snapshot};
+use replica::{Answer, PeerMessage, Registry, Snapshot};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -27,6 +27,7 @@ use crate::base::authentication::ProofError;
 use crate::base::config::CommonSettings;
 use crate::base::connections::Connection;
 use crate::base::handshake::{LogRateLimiter, distrust};
+use crate::base::metrics::Consistency;
 use crate::base::peer_protocol as convert;
 use crate::base::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
@@ -442,6 +443,18 @@ impl Peer for Service {
         )))
     }
 
+    async fn check_majority(
+        &self,
+        request: Request<pb::CheckMajorityRequest>,
+    ) -> Result<Response<pb::End>, Status> {
+        let request = request.get_ref();
+        self.check_member(&request.cluster, request.from)?;
+        match self.inbox.ask(Vec::new(), Consistency::Write).await {
+            Answer::Replies(_) => Ok(Response::new(pb::End {})),
+            _ => Err(Status::unavailable("the cluster accepts no writes")),
+        }
+    }
+
     async fn messages(
         &self,
         request: Request<Streaming<pb::Message>>,
@@ -498,7 +511,7 @@ impl Peer for Service {
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
         let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await;
         let staged = staged.inspect_err(|status| {
-            if status.code() == tonic::Code::ResourceExhausted {
+            if snapshots::is_disk_full(status) {
                 self.inbox
                     .send(NodeRequest::NoSpaceForSnapshot(snapshot.last.index));
             }

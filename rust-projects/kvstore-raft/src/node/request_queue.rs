@@ -281,6 +281,20 @@ impl RequestReceiver {
         self.0.queues().take()
     }
 
+    /// Drops the requests that need not wait for the end of a repair. Otherwise they would pile up, and a received snapshot would keep the disk
+    /// space that the repair needs. Requests of Redis clients stay, because they have a quota.
+    pub(super) fn drop_during_repair(&self) {
+        let must_wait = |(request, _): &Item| {
+            matches!(
+                request,
+                NodeRequest::Execute(..) | NodeRequest::Removed | NodeRequest::Stop
+            )
+        };
+        let mut queues = self.0.queues();
+        queues.clients.retain(must_wait);
+        queues.others.retain(must_wait);
+    }
+
     /// Returns whether a request to stop the node is waiting.
     pub(super) fn contains_stop(&self) -> bool {
         let is_stop = |(request, _): &Item| matches!(request, NodeRequest::Stop);
@@ -527,6 +541,22 @@ mod tests {
     }
 
     const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
+
+    #[tokio::test]
+    async fn only_redis_requests_and_stops_wait_for_a_repair() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut read = pin!(inbox.ask(get(1), Consistency::Read));
+        let (mut lead, mut export) = (pin!(inbox.lead()), pin!(inbox.export()));
+        assert_eq!(state(&mut read).await, None);
+        assert_eq!(state(&mut lead).await, None);
+        assert!(state(&mut export).await.is_none());
+        inbox.stop();
+        incoming.drop_during_repair();
+        assert_eq!(state(&mut read).await, None);
+        assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
+        assert!(matches!(state(&mut export).await, Some(None)));
+        assert!(incoming.contains_stop());
+    }
 
     #[tokio::test]
     async fn requests_over_the_count_limit_are_refused() {

@@ -1,6 +1,8 @@
 //! Transfer of snapshots. The sender reads from its engine as fast as the peer receives, and the receiver writes to an engine beside the
 //! one in use. Neither keeps more than a few chunks in memory.
 
+use std::error::Error;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -130,9 +132,32 @@ async fn on_disk<T: Send + 'static>(
     let done = done.map_err(|error| Status::internal(error.to_string()))?;
     done.map_err(|error| match error {
         MachineError::Snapshot(_) => Status::data_loss(error.to_string()),
-        MachineError::Engine(storage::Error::DiskFull { .. }) => {
-            Status::resource_exhausted(error.to_string())
+        MachineError::Engine(error @ storage::Error::DiskFull { .. }) => {
+            let mut status = Status::resource_exhausted(error.to_string());
+            status.set_source(Arc::new(error));
+            status
         }
         _ => Status::internal(error.to_string()),
     })
+}
+
+/// Returns whether a transfer failed because this node's disk is full. The code of `status` does not tell this, because it can come from the peer.
+pub(super) fn is_disk_full(status: &Status) -> bool {
+    let cause = status.source().and_then(|cause| cause.downcast_ref());
+    matches!(cause, Some(storage::Error::DiskFull { .. }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn only_an_error_of_the_own_disk_counts_as_a_full_disk() {
+        let full = storage::Error::DiskFull {
+            path: std::path::Path::new("state").into(),
+        };
+        let own = on_disk::<()>(|| Err(full.into())).await.unwrap_err();
+        assert!(is_disk_full(&own));
+        assert!(!is_disk_full(&Status::new(own.code(), own.message())));
+    }
 }

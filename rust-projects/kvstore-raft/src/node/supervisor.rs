@@ -2,15 +2,21 @@
 //!
 //! A repair stops the replica, replaces the whole state by a snapshot of a peer, and starts the replica again. For Raft, this is the same as a
 //! restart: the log and the vote stay. Copying only the damaged value would be wrong, because the peer may already have a newer one.
+//!
+//! If the snapshot does not fit beside the old state, the node deletes the old state, but only after the other nodes have committed an entry
+//! without it. So a majority always has all acknowledged writes, even if several nodes need a repair. A node without its state cannot vote, lead
+//! or answer: [`replica::Replica::open`] refuses a state that lacks entries which were deleted from the log.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use raft::{Index, NodeId};
+use proto::peer as pb;
+use proto::peer::peer_client::PeerClient;
+use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::runtime::Handle;
-use tonic::{Code, Status};
+use tonic::transport::Channel;
 
 use super::cluster_state::{Leadership, Shared};
 use super::peers::{Peers, client};
@@ -23,6 +29,8 @@ use crate::data_dir::open::{compacted_index, open};
 
 /// Time for which a node repeats its request for a snapshot. The peers may still be starting.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time within which the other nodes must commit an entry before this node deletes its state.
+const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two requests for a snapshot, and between two checks of the engine for damage.
 const PAUSE: Duration = Duration::from_secs(1);
 /// Minimum time between two repairs that background checks start.
@@ -89,69 +97,85 @@ impl Supervisor {
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.
     ///
-    /// If the snapshot does not fit beside the old state, deletes the old state first, unless it `is_usable`. The repair then has no time limit.
+    /// If the snapshot does not fit beside the old state, tries to delete the old state, unless it `is_usable`. The repair then has no time limit.
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
-        let min_index = compacted_index(&self.config.data_dir, self.config.segment_bytes)?;
+        let request = pb::FetchRequest {
+            min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,
+            cluster: self.shared.look().cluster.clone(),
+            from: self.config.id,
+        };
         let (began, mut is_deleted) = (Instant::now(), false);
-        for (&peer, address) in self.peer_addresses().iter().cycle() {
-            let status = match Handle::current().block_on(self.fetch(address, min_index)) {
-                Ok(snapshot) => {
-                    snapshot.replace_state()?;
-                    tracing::warn!(
-                        peer,
-                        "repaired the state with a copy from another node; check the disk of this node"
-                    );
-                    return Ok(true);
+        // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
+        while !self.peers().is_empty() && (is_deleted || began.elapsed() < REPAIR_TIMEOUT) {
+            for (peer, client) in self.peers() {
+                if self.incoming.contains_stop() {
+                    return Ok(false);
                 }
-                Err(status) => status,
-            };
-            tracing::warn!(
-                peer,
-                reason = status.message(),
-                "did not get a copy of the state"
-            );
-            std::thread::sleep(PAUSE);
-            if status.code() == Code::ResourceExhausted && !is_usable && !is_deleted {
-                tracing::warn!("deleting the old state to make space for the copy");
-                is_deleted = self
-                    .states
-                    .stage()
-                    .and_then(replica::Staging::switch)
-                    .is_ok();
-            }
-            if self.incoming.contains_stop() || (!is_deleted && began.elapsed() > REPAIR_TIMEOUT) {
-                break;
+                self.incoming.drop_during_repair();
+                let fetch = snapshots::fetch(client.clone(), request.clone(), self.states.clone());
+                let status = match Handle::current().block_on(fetch) {
+                    Ok(snapshot) => {
+                        snapshot.replace_state()?;
+                        tracing::warn!(
+                            peer,
+                            "repaired the state with a copy from another node; check the disk of this node"
+                        );
+                        return Ok(true);
+                    }
+                    Err(status) => status,
+                };
+                tracing::warn!(
+                    peer,
+                    reason = status.message(),
+                    "did not get a copy of the state"
+                );
+                std::thread::sleep(PAUSE);
+                if snapshots::is_disk_full(&status) && !is_usable && !is_deleted {
+                    is_deleted = self.delete_state(client)?;
+                }
             }
         }
         tracing::error!(
-            "cannot repair the state: start another node of the cluster, or restore a backup"
+            "cannot repair the state: start another node of the cluster and name it with --peer, or restore a backup"
         );
         Ok(false)
     }
 
-    fn peer_addresses(&self) -> BTreeMap<NodeId, String> {
+    /// Deletes the state if `peer` confirms that the cluster works without this node. Returns whether the state was deleted.
+    fn delete_state(&self, mut peer: PeerClient<Channel>) -> Result<bool, NodeError> {
+        let mut request = tonic::Request::new(pb::CheckMajorityRequest {
+            cluster: self.shared.look().cluster.clone(),
+            from: self.config.id,
+        });
+        request.set_timeout(MAJORITY_TIMEOUT);
+        if let Err(status) = Handle::current().block_on(peer.check_majority(request)) {
+            tracing::warn!(
+                reason = status.message(),
+                "keeping the old state, because the cluster does not work without this node: start the other nodes, or add disk space"
+            );
+            return Ok(false);
+        }
+        // The disk can be too full even for an empty state.
+        let Ok(empty) = self.states.stage() else {
+            return Ok(false);
+        };
+        tracing::warn!("deleting the old state to make space for the copy");
+        empty.switch()?;
+        Ok(true)
+    }
+
+    /// Returns a client for each other member whose address is known and usable.
+    fn peers(&self) -> BTreeMap<NodeId, PeerClient<Channel>> {
         let view = self.shared.look();
         let mut addresses = view.identity.places.clone();
         let announced = view.registry.members();
         addresses.extend(announced.map(|(node, member)| (node, member.peer_addr.clone())));
         addresses.extend(self.config.peers());
         addresses.retain(|&node, _| node != self.config.id && !view.registry.is_removed(node));
-        addresses
-    }
-
-    async fn fetch(
-        &self,
-        address: &str,
-        min_index: Index,
-    ) -> Result<replica::ReceivedSnapshot, Status> {
-        let channel = self.shared.look().authenticator.channel(address);
-        let channel = channel.map_err(|error| Status::invalid_argument(error.to_string()))?;
-        let request = proto::peer::FetchRequest {
-            cluster: self.shared.look().cluster.clone(),
-            from: self.config.id,
-            min_index,
+        let connect = |(node, address): (NodeId, String)| {
+            Some((node, client(view.authenticator.channel(&address).ok()?)))
         };
-        snapshots::fetch(client(channel), request, self.states.clone()).await
+        addresses.into_iter().filter_map(connect).collect()
     }
 }
 
