@@ -25,7 +25,6 @@
 
 use std::error::Error;
 use std::io;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use hyper_util::rt::TokioIo;
@@ -34,6 +33,7 @@ use rustls::ConnectionCommon;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::{client, server};
 use tonic::Status;
@@ -46,6 +46,8 @@ use super::token::Token;
 const PROOF_BYTES: usize = 32;
 const CLIENT: &[u8] = b"client";
 const SERVER: &[u8] = b"server";
+/// Size of the buffers of a connection to a node of release 0.1.
+const BUFFER_BYTES: usize = 64 << 10;
 
 /// A byte stream with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -88,7 +90,7 @@ pub(crate) struct Authenticator {
     pub(crate) credentials: Credentials,
     /// The current and the previous token. They are equal unless the operator is changing the token.
     tokens: Arc<OnceLock<[Token; 2]>>,
-    allows_old_nodes: Arc<AtomicBool>,
+    allows_old_nodes: watch::Sender<bool>,
 }
 
 impl Authenticator {
@@ -110,13 +112,33 @@ impl Authenticator {
         self.tokens.get().map(|[current, _]| current)
     }
 
-    /// Allows or forbids connections without proofs, which nodes of release 0.1 need.
+    /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding them closes those that this side has opened.
     pub(crate) fn allow_old_nodes(&self, is_allowed: bool) {
-        self.allows_old_nodes.store(is_allowed, Ordering::Relaxed);
+        self.allows_old_nodes.send_replace(is_allowed);
     }
 
     pub(crate) fn allows_old_nodes(&self) -> bool {
-        self.allows_old_nodes.load(Ordering::Relaxed)
+        *self.allows_old_nodes.borrow()
+    }
+
+    /// Completes when connections without proofs are forbidden.
+    pub(crate) async fn old_nodes_forbidden(&self) {
+        let mut changes = self.allows_old_nodes.subscribe();
+        // The sender lives as long as `self`, so waiting cannot fail.
+        let _ = changes.wait_for(|is_allowed| !is_allowed).await;
+    }
+
+    /// Returns a connection that passes its bytes through `stream` until connections without proofs are forbidden.
+    fn without_proofs(&self, mut stream: impl Stream + 'static) -> Box<dyn Stream> {
+        let ((near, mut far), this) = (tokio::io::duplex(BUFFER_BYTES), self.clone());
+        tokio::spawn(async move {
+            tokio::select! {
+                biased;
+                () = this.old_nodes_forbidden() => {}
+                _ = tokio::io::copy_bidirectional(&mut far, &mut stream) => {}
+            }
+        });
+        Box::new(near)
     }
 
     /// Returns a channel to the node at `address`, which connects when it is used. If there is no token yet, the channel exchanges no
@@ -163,9 +185,9 @@ impl Authenticator {
                 prove(&mut stream, tokens).await?;
                 Ok(Box::new(stream))
             }
-            Ok(stream) if self.allows_old_nodes() => Ok(Box::new(stream)),
+            Ok(stream) if self.allows_old_nodes() => Ok(self.without_proofs(stream)),
             Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
-            Err(_) if self.allows_old_nodes() => Ok(Box::new(connect_tcp(host, port).await?)),
+            Err(_) if self.allows_old_nodes() => Ok(self.without_proofs(connect_tcp(host, port).await?)),
             _ => Err(ProofError::Unsupported.into()),
         }
     }
@@ -294,6 +316,26 @@ mod tests {
                 tokio::join!(prove(&mut client, &tokens), node.verify(&mut server));
             assert_eq!((proved.is_ok(), verified.unwrap()), (expected, expected));
         }
+    }
+
+    #[tokio::test]
+    async fn connection_to_an_old_node_ends_with_the_upgrade() {
+        let old_node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (host, port) = split_address(&old_node.local_addr().unwrap().to_string()).unwrap();
+        let (tokens, node) = ([1, 1].map(Token::of), node([1, 1]));
+        node.allow_old_nodes(true);
+        let accept = async {
+            let mut tls = old_node.accept().await.unwrap().0;
+            send(&mut tls, b"HTTP/1.1 400 Bad Request").await.unwrap();
+            (tls, old_node.accept().await.unwrap().0)
+        };
+        let (stream, (_tls, mut accepted)) = tokio::join!(node.connect(&host, port, &tokens), accept);
+        let mut stream = stream.unwrap();
+        send(&mut stream, &[1]).await.unwrap();
+        assert_eq!(accepted.read_u8().await.unwrap(), 1);
+        node.allow_old_nodes(false);
+        let _ = send(&mut stream, &[2]).await;
+        accepted.read_u8().await.unwrap_err();
     }
 
     #[tokio::test]

@@ -343,9 +343,7 @@ impl Service {
         let view = self.shared.look();
         // The listener has checked this when the stream began, but the cluster may have been upgraded since.
         if !connection.knows_token() && !view.authenticator.allows_old_nodes() {
-            return Err(Status::unauthenticated(
-                "the sender has not proved that it knows the token",
-            ));
+            return Err(unproven());
         }
         if view.identity.cluster.is_none() {
             return Err(Status::unavailable(
@@ -394,6 +392,10 @@ impl Drop for StreamSender<'_> {
             self.inbox.send(NodeRequest::Disconnected(node));
         }
     }
+}
+
+fn unproven() -> Status {
+    Status::unauthenticated("the sender has not proved that it knows the token")
 }
 
 fn stopped() -> Status {
@@ -509,7 +511,11 @@ impl Peer for Service {
         // Two snapshots at the same time would need twice the disk space.
         let _turn = self.turn.lock().await;
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
-        let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await;
+        let authenticator = self.shared.look().authenticator.clone();
+        let staged = tokio::select! {
+            staged = snapshots::receive(states, snapshot.clone(), first.data, stream) => staged,
+            () = authenticator.old_nodes_forbidden(), if !connection.knows_token() => Err(unproven()),
+        };
         let staged = staged.inspect_err(|status| {
             if snapshots::is_disk_full(status) {
                 self.inbox
