@@ -9,7 +9,7 @@ use wire::Reply;
 
 use super::etcd::Etcd;
 use crate::{Error, Result};
-use test_support::{Info, Process, Resp, free_addrs, node_command};
+use test_support::{Info, Process, Resp, free_addrs, initial_token, node_command};
 
 /// Number of nodes in a cluster.
 const NODES: usize = 3;
@@ -72,6 +72,7 @@ impl Setup {
             let log = dir.join(format!("{id}.log"));
             let mut command = node_command(kvs_node, id, &data_dir, [addr, peer_addr], &log)?;
             command.arg(format!("--election-timeout-ms={timeout}"));
+            command.arg("--token-file").arg(initial_token(dir));
             for peer in (1..=NODES).filter(|&peer| peer != id) {
                 command.arg(format!("--peer={peer}={}", addrs[peer - 1][1]));
             }

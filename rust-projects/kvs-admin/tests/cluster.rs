@@ -16,7 +16,7 @@ use certificates::Authority;
 use kvstore_raft::{Access, Config, RunError, TlsFiles};
 use serde_json::Value;
 use tempfile::TempDir;
-use test_support::{ask, free_addrs, stderr, stdout, until};
+use test_support::{ask, free_addrs, initial_token, stderr, stdout, until};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -80,7 +80,7 @@ impl Place {
             metrics_addr: None,
             metrics_public: false,
             clients: Default::default(),
-            token_file: None,
+            token_file: (founders > 1).then(|| initial_token(self.dir.path())),
             api: kvstore_raft::Api::V2,
             access,
             election_timeout: Duration::from_millis(150),

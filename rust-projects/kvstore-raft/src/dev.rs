@@ -14,9 +14,10 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinSet;
 
-use crate::Api;
 use crate::base::token::random;
 use crate::data_dir::identity::Identity;
+use crate::data_dir::open::{keep_token, new_token};
+use crate::{Api, DataDirError, token_file};
 
 /// The port on which TiKV clients expect the placement driver.
 const DEFAULT_PEER_PORT: u16 = 2379;
@@ -70,6 +71,9 @@ pub enum DevError {
     /// The data directory cannot be used, for example because another cluster uses it.
     #[error("{0}; choose another --data-dir, or pass --ephemeral")]
     DataDir(#[from] storage::Error),
+    /// The token of a new cluster cannot be created.
+    #[error(transparent)]
+    Token(#[from] DataDirError),
     /// The data directory contains a cluster of another size.
     #[error("the cluster in {} was created with `--nodes {}`: pass this option, or choose another --data-dir", .0.display(), .1)]
     OtherSize(PathBuf, usize),
@@ -105,10 +109,15 @@ impl Dev {
         let dir = temporary.as_ref().map_or(&self.data_dir, |dir| &dir.path);
         RealFs.create_dir_all(dir)?;
         let _lock = RealFs.lock_dir(dir)?;
-        if let Ok(Some(first)) = Identity::read(&node_dir(dir, 1))
+        let first_dir = node_dir(dir, 1);
+        if let Ok(Some(first)) = Identity::read(&first_dir)
             && ![0, nodes.len()].contains(&first.founders.len())
         {
             return Err(DevError::OtherSize(dir.clone(), first.founders.len()));
+        }
+        if !token_file(&first_dir).exists() {
+            RealFs.create_dir_all(&first_dir)?;
+            keep_token(&first_dir, &new_token()?)?;
         }
         // The nodes exit when this pipe is closed. The operating system closes it even if this process is killed.
         let (input, _keep_running) = io::pipe()?;
@@ -193,6 +202,8 @@ impl Dev {
         command
             .args(["run", "--exit-with-stdin", "--cluster=dev", "--data-dir"])
             .arg(std::path::absolute(node_dir(dir, node.id))?)
+            .arg("--token-file")
+            .arg(std::path::absolute(token_file(&node_dir(dir, 1)))?)
             .arg(format!("--id={}", node.id))
             .arg(format!("--addr={}", node.addr))
             .arg(format!("--peer-addr={}", node.peer_addr))
@@ -218,9 +229,7 @@ impl Dev {
             return Ok(());
         }
         for node in nodes {
-            while TcpStream::connect(node.addr).await.is_err()
-                || !crate::token_file(&node_dir(dir, node.id)).exists()
-            {
+            while TcpStream::connect(node.addr).await.is_err() || !is_member(&node_dir(dir, node.id)) {
                 if logs.try_join_next().is_some() {
                     return Err(DevError::Exited);
                 }
@@ -240,6 +249,11 @@ impl Dev {
 
 fn node_dir(dir: &Path, id: u16) -> PathBuf {
     dir.join(format!("node-{id}"))
+}
+
+/// Returns whether the node with this data directory belongs to a cluster.
+fn is_member(dir: &Path) -> bool {
+    matches!(Identity::read(dir), Ok(Some(identity)) if identity.cluster.is_some())
 }
 
 /// Binds a port without listening on it, and adds the socket to `sockets`. Returns its address.

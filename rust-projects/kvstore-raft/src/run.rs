@@ -92,7 +92,7 @@ impl RunError {
             Self::Access(_)
             | Self::MetricsNotLoopback(_)
             | Self::Token(_)
-            | Self::Bootstrap(BootstrapError::Token(_) | BootstrapError::TokenNeeded) => 2,
+            | Self::Bootstrap(BootstrapError::Token(_) | BootstrapError::TokenNeeded | BootstrapError::NewTokenNeeded | BootstrapError::ShortToken) => 2,
             Self::Node(NodeError::PeerAddress(_)) => 1,
             Self::Node(_) => 3,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
@@ -151,7 +151,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
             () = &mut stop => return Ok(()),
             member = bootstrap_or_join(&config, identity, &authenticator) => member,
     };
-    if member.as_ref().is_err_and(BootstrapError::is_refused_join) {
+    if member.as_ref().is_err_and(BootstrapError::left_no_trace) {
         claim.undo();
     }
     let (identity, token) = member?;

@@ -177,6 +177,9 @@ async fn assert_proof_is_required(place: &Place) {
     assert_eq!(refused.code(), Code::Unauthenticated);
     let refused = peer.snapshot(tokio_stream::empty()).await.unwrap_err();
     assert_eq!(refused.code(), Code::Unauthenticated);
+    let founder = proto::peer::Founder::default();
+    let refused = peer.found(founder).await.unwrap_err();
+    assert_eq!(refused.code(), Code::Unauthenticated);
     let mut admin = AdminClient::new(stranger(place));
     let refused = admin
         .backup(proto::admin::BackupRequest {})
@@ -191,7 +194,7 @@ async fn peer_messages_need_a_proof_of_the_token() {
     let _node = place.start(1);
     assert_proof_is_required(&place).await;
     let (_, page) = http_get(place.peer_addr(1), "/metrics").unwrap();
-    assert!(page.contains("\nkvs_token_failures_total 3\n"), "{page}");
+    assert!(page.contains("\nkvs_token_failures_total 4\n"), "{page}");
 }
 
 #[tokio::test]
@@ -239,7 +242,7 @@ fn token_can_be_changed_node_by_node() {
     let place = place(2, 2);
     let [old, new] = ["old", "new"].map(|token| {
         let file = place.path().join(token);
-        private_file(&file, token);
+        private_file(&file, &token.repeat(11));
         format!("--token-file={}", file.display())
     });
     let mut nodes = [1, 2].map(|id| place.found_with(id, std::slice::from_ref(&old)));
@@ -247,6 +250,36 @@ fn token_can_be_changed_node_by_node() {
     nodes[1].kill();
     nodes[1] = place.found_with(2, &[new, old.replace("--token", "--previous-token")]);
     place.ask(2, &["SET", "a", "2"]);
+}
+
+#[test]
+fn new_cluster_needs_a_long_token() {
+    let place = place(2, 2);
+    let file = place.path().join("short");
+    private_file(&file, &"x".repeat(31));
+    let peer = format!("--peer=2={}", place.peer_addr(2));
+    for option in [peer, format!("--token-file={}", file.display())] {
+        let (code, said) = place.refusal(&[option]);
+        assert_eq!(code, MISUSE, "{said}");
+        assert!(said.contains("openssl rand"), "{said}");
+        assert!(!place.data_dir(1).exists());
+    }
+}
+
+#[test]
+fn short_token_works_only_if_the_cluster_already_has_it() {
+    let place = place(2, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["SET", "a", "1"]);
+    node.kill();
+    let file = place.path().join("short");
+    private_file(&file, "short");
+    let option = [format!("--token-file={}", file.display())];
+    assert_eq!(place.refusal(&option).0, MISUSE);
+    private_file(&place.token_file(1), "short");
+    let _nodes = [place.start_with(1, &option), place.join(2, 1, &file, &[])];
+    assert_eq!(place.ask(2, &["GET", "a"]), Reply::bulk("1"));
+    place.logs(1, "token is short");
 }
 
 #[test]

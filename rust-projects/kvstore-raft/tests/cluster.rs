@@ -74,6 +74,7 @@ fn node_with_a_wrong_clock_reports_it() {
         [format!("127.0.0.1:{}", place.port(3)), place.peer_addr(3)],
     );
     command.args([1, 2].map(|id| format!("--peer={id}={}", place.peer_addr(id))));
+    command.arg(place.token_option());
     clock.attach(&mut command);
     let _nodes = [
         place.start(1),

@@ -31,7 +31,7 @@ struct Admin {
 impl Admin {
     /// Reads the cluster's token from the directory of node 1, after waiting for the file.
     fn new(place: &Place) -> Self {
-        let token = until("the initial members have created a token", || {
+        let token = until("node 1 has stored the token", || {
             Token::read(&place.token_file(1)).ok()
         });
         Self {

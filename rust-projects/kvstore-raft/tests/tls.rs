@@ -38,7 +38,7 @@ fn cluster(place: &Place, authority: &Authority) -> Vec<Option<Process>> {
 }
 
 fn token(place: &Place) -> Token {
-    until("the initial members have created a token", || {
+    until("node 1 has stored the token", || {
         Token::read(&place.token_file(1)).ok()
     })
 }
@@ -134,7 +134,7 @@ fn certificate_for_the_host_name_in_the_peer_option_is_accepted() {
         let other = 3 - id;
         let at = place.peer_addr(other).replace("127.0.0.1", "localhost");
         let mut options = files.options();
-        options.push(format!("--peer={other}={at}"));
+        options.extend([format!("--peer={other}={at}"), place.token_option()]);
         place.start_with(id, &options)
     });
     assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);

@@ -27,7 +27,7 @@ pub use clock::FakeClock;
 pub use console::{matches, session, skip, stderr, stdout};
 pub use disk::SmallDisk;
 pub use libraries::LibraryTests;
-pub use nodes::{Place, node_command};
+pub use nodes::{Place, initial_token, node_command};
 pub use ports::{free_addrs, free_ports};
 pub use process::{DEADLINE, Process, is_installed, memory_bytes, poll, until};
 pub use resp::{Info, Resp};

@@ -9,7 +9,7 @@ use std::process::{Command, Stdio};
 use tempfile::TempDir;
 use wire::Reply;
 
-use crate::{Process, Result, ask, doing, free_addrs, until};
+use crate::{Process, Result, ask, doing, free_addrs, private_file, until};
 
 /// Returns the command that runs node `id`. `addrs` are the node's addresses for clients and for other nodes. The node appends its log messages to
 /// the file `log`.
@@ -37,6 +37,15 @@ pub fn node_command(
         .stdout(Stdio::null())
         .stderr(log.map_err(doing("write the log of a node"))?);
     Ok(command)
+}
+
+/// Returns a file in `dir` with the token for the initial members of a test cluster. Creates the file if it is missing.
+pub fn initial_token(dir: &Path) -> PathBuf {
+    let file = dir.join("initial-token");
+    if !file.exists() {
+        private_file(&file, "the-token-of-a-cluster-in-a-test\n");
+    }
+    file
 }
 
 /// A directory and addresses for the nodes of a cluster. Nodes are numbered from 1. The functions panic if a node cannot be started.
@@ -125,8 +134,16 @@ impl Place {
     pub fn found_with(&self, id: usize, arguments: &[String]) -> Process {
         let others = (1..=self.founders).filter(|&peer| peer != id);
         let peers = others.map(|peer| format!("--peer={peer}={}", self.peer_addr(peer)));
-        let all: Vec<_> = peers.chain(arguments.iter().cloned()).collect();
+        let mut all: Vec<_> = peers.chain(arguments.iter().cloned()).collect();
+        if self.founders > 1 && !all.iter().any(|found| found.starts_with("--token-file")) {
+            all.push(self.token_option());
+        }
         self.start_with(id, &all)
+    }
+
+    /// Returns the option that gives the cluster's token to an initial member.
+    pub fn token_option(&self) -> String {
+        format!("--token-file={}", initial_token(self.path()).display())
     }
 
     /// Starts a node that joins an existing cluster through node `by`, with additional arguments.

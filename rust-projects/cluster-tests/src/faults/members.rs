@@ -8,7 +8,7 @@ use std::process::{Command, Stdio};
 
 use super::director::Programs;
 use super::plan::Node;
-use test_support::{FakeClock, Result, doing, node_command};
+use test_support::{FakeClock, Result, doing, initial_token, node_command};
 
 /// The nodes of the cluster. Each node has a place, numbered from 1, with fixed addresses. If a node is replaced, the new node gets the same place
 /// and a new id, because ids are never reused.
@@ -73,6 +73,7 @@ impl Members {
     /// node connects to the other nodes through proxies.
     pub(crate) fn command(&self, place: Node) -> Result<Command> {
         let mut command = self.common_command(place)?;
+        command.arg("--token-file").arg(initial_token(&self.dir));
         for peer in self.places().filter(|&peer| peer != place) {
             let proxy = self.proxies[&(place, peer)];
             command.arg(format!("--peer={}={proxy}", self.id(peer)));

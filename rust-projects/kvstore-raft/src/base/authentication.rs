@@ -20,8 +20,8 @@
 //!
 //! # Limits
 //!
-//! A program on a node's port can test guesses of the token against the proof that it receives, so the token must be random. Nodes of release 0.1 know
-//! no proofs: see [`Authenticator::allow_old_nodes`].
+//! A program on a node's port can test guesses of the token against the proof that it receives, so the token must be long and random. A delay
+//! after a wrong token would not help. Nodes of release 0.1 know no proofs: see [`Authenticator::allow_old_nodes`].
 
 use std::error::Error;
 use std::io;

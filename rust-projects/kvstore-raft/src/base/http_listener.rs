@@ -168,8 +168,6 @@ impl Gate {
     fn token_error(&self, path: &str, sent: Option<&[u8]>) -> Option<String> {
         let is_old_cluster = self.authenticator.allows_old_nodes();
         match (path, sent) {
-            // The initial members call this method to create the token.
-            ("/keyproof.peer.v1.Peer/Found", _) => None,
             ("/keyproof.peer.v1.Peer/Messages" | "/keyproof.peer.v1.Peer/Snapshot", _)
                 if is_old_cluster =>
             {

@@ -21,8 +21,6 @@ const REQUEST_BYTES: usize = 24 << 10;
 const ITEM_BYTES: usize = 192;
 /// A gRPC message begins with a flag and its length in four bytes.
 const PREFIX_BYTES: usize = 5;
-/// Maximum size of a message for `Peer.Found`, which needs no token.
-const MAX_FOUNDER_BYTES: usize = 16 << 10;
 
 type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 
@@ -43,7 +41,6 @@ pub(super) async fn answer(
     let method = match request.uri().path() {
         "/pdpb.PD/Tso" => Method::Timestamps,
         "/tikvpb.Tikv/RawBatchPut" => Method::PutPairs,
-        "/keyproof.peer.v1.Peer/Found" => Method::Found,
         _ => Method::Other,
     };
     let request = request.map(|body| RequestBody {
@@ -76,7 +73,6 @@ enum Method {
     /// The client may wait for the headers of the reply before it sends the first message.
     Timestamps,
     PutPairs,
-    Found,
     Other,
 }
 
@@ -97,9 +93,6 @@ impl RequestBody {
             return Ok(None);
         };
         let end = (length.get_u32() as usize).saturating_add(PREFIX_BYTES);
-        if self.method == Method::Found && end > MAX_FOUNDER_BYTES {
-            return Err(Status::invalid_argument("the request is too large"));
-        }
         let message = self.buffer.get(PREFIX_BYTES..end);
         let decoded = message.map_or(0, |message| decoded_bytes(message, self.method));
         self.reservation

@@ -7,6 +7,11 @@ use std::path::{Path, PathBuf};
 
 use secrets::{Secret, SecretError};
 
+/// Minimum length of a new token. A program on a node's port can test guesses without asking the node, so only a long random token is safe.
+pub(crate) const MIN_TOKEN_CHARS: usize = 32;
+/// A shell command that creates a token.
+pub(crate) const CREATE_TOKEN: &str = "(umask 077; openssl rand -hex 24 > token)";
+
 /// An error in a token file.
 #[derive(Debug, thiserror::Error)]
 pub enum TokenError {
@@ -42,6 +47,11 @@ impl Token {
     pub(crate) fn of(number: u128) -> Self {
         let text = format!("{number:032x}");
         Self(Secret::new(text.as_bytes()).expect("a secret may have 32 digits"))
+    }
+
+    /// Returns whether the token is too short to be safe.
+    pub(crate) fn is_short(&self) -> bool {
+        self.0.as_bytes().len() < MIN_TOKEN_CHARS
     }
 
     /// Returns the token as text.

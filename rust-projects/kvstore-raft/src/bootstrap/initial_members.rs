@@ -1,22 +1,13 @@
 //! Creation of a cluster: its initial members, the founders, find each other before any of them votes.
 //!
-//! Each founder has drawn two random numbers, an incarnation and a share of the token, and sends them to the other founders. The cluster's
-//! id is the XOR of all incarnations. The token, unless the operator gave one, is the XOR of all shares. So all founders compute the same
-//! values without a leader, and other machines do not know them. Both values are random if the numbers of at least one founder are random.
+//! The operator gives all founders the same token, so no other program can act as one of them. Each founder has drawn a random number, its
+//! incarnation, and sends it to the other founders. The cluster's id is the XOR of all incarnations, so all founders compute it without a leader.
 //!
 //! # What it guarantees
 //!
 //! A node with an empty directory votes only after *every* other founder has accepted its incarnation. A founder that has lost its
 //! directory has a new incarnation, so the other founders refuse it with a clear error. Otherwise it could help to elect a leader that
 //! lacks acknowledged entries.
-//!
-//! Once the cluster exists, a founder tells its share only to a caller that knows the share of another founder. Unlike the incarnations, the
-//! shares are not part of the data or of a backup.
-//!
-//! # Limits
-//!
-//! Unless the operator gave a token, the founders' first messages are not authenticated. A program that can use the founders' ports before
-//! all of them have created the cluster may learn the token.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -31,7 +22,6 @@ use crate::base::authentication::{Authenticator, ProofError};
 use crate::base::config::Api;
 use crate::base::handshake::{LogRateLimiter, likely_tls_error};
 use crate::base::peer_protocol::{number, read_number};
-use crate::base::token::Token;
 use crate::data_dir::identity::Identity;
 
 /// Pause between two attempts to reach another initial member of the new cluster.
@@ -39,7 +29,6 @@ const PAUSE: Duration = Duration::from_millis(50);
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts between two lines in the log.
 const TRIES_A_REPORT: u32 = 100;
-pub(crate) const SAME_TOKEN: &str = "start all initial members with the same --token-file";
 
 /// The settings with which an initial member creates a cluster together with the other initial members.
 pub(crate) struct Bootstrap {
@@ -47,7 +36,7 @@ pub(crate) struct Bootstrap {
     pub(crate) identity: Identity,
     /// Ids and addresses of the other initial members.
     pub(crate) peers: BTreeMap<NodeId, String>,
-    /// The certificates, and the token of `--token-file` if the operator gave one.
+    /// The certificates and the token.
     pub(crate) authenticator: Authenticator,
     pub(crate) api: Api,
 }
@@ -63,40 +52,25 @@ impl Bootstrap {
         introduction(&self.identity, to, self.founders(), self.api)
     }
 
-    /// Exchanges random numbers with all other initial members. Returns this node's identity, which now contains the cluster's id, and the
-    /// cluster's token.
+    /// Exchanges random numbers with all other initial members. Returns this node's identity, which now contains the cluster's id.
     ///
     /// # Errors
     /// [`BootstrapError::Refused`]: another initial member does not accept this node.
-    pub(crate) async fn found(self) -> Result<(Identity, Token), BootstrapError> {
+    pub(crate) async fn found(self) -> Result<Identity, BootstrapError> {
         let mut incarnations = BTreeMap::from([(self.identity.node, self.identity.incarnation)]);
-        let mut shares = self.identity.share;
-        let mut share_hashes = BTreeMap::new();
         for (&peer, address) in &self.peers {
             let answer = self.ask(peer, address).await?;
-            let broken = |error: crate::base::peer_protocol::Incomplete| {
-                BootstrapError::Refused(error.to_string())
-            };
-            let drawn = read_number(&answer.incarnation).map_err(broken)?;
+            let drawn = read_number(&answer.incarnation)
+                .map_err(|error| BootstrapError::Refused(error.to_string()))?;
             incarnations.insert(peer, drawn);
-            shares ^= read_number(&answer.share).map_err(broken)?;
-            share_hashes.insert(peer, hash(&answer.share));
         }
         let cluster = incarnations.values().fold(0, |all, drawn| all ^ drawn);
-        let identity = Identity {
+        Ok(Identity {
             founders: incarnations,
-            share_hashes,
             allows_old_nodes: false,
             cluster: Some(cluster),
             ..self.identity
-        };
-        Ok((
-            identity,
-            self.authenticator
-                .token()
-                .cloned()
-                .unwrap_or(Token::of(shares)),
-        ))
+        })
     }
 
     async fn ask(&self, peer: NodeId, address: &str) -> Result<pb::Founder, BootstrapError> {
@@ -113,7 +87,7 @@ impl Bootstrap {
                 Ok(answer) => return Ok(answer.into_inner()),
                 Err(status) if ProofError::of(&status) == Some(ProofError::WrongToken) => {
                     return Err(BootstrapError::Refused(format!(
-                        "node {peer} has another token: {SAME_TOKEN}"
+                        "node {peer} has another token: start all initial members with the same --token-file"
                     )));
                 }
                 Err(status) if is_final(&status) => {
@@ -163,15 +137,8 @@ fn introduction(
         founders: founders.into_iter().collect(),
         format: VERSION.into(),
         incarnation: number(identity.incarnation),
-        share: number(identity.share),
         api_version: api.name().to_owned(),
     }
-}
-
-/// Returns the first half of the SHA-256 hash of a share.
-fn hash(share: &[u8]) -> u128 {
-    let digest = ring::digest::digest(&ring::digest::SHA256, share);
-    bytes::Buf::get_u128(&mut digest.as_ref())
 }
 
 /// Returns whether a request that failed with `status` would fail again in the same way.
@@ -221,9 +188,7 @@ pub(crate) fn answer(
     let drawn = read_number(&asked.incarnation)
         .map_err(|error| Status::invalid_argument(error.to_string()))?;
     if own.cluster.is_some() {
-        if own.founders.get(&from) != Some(&drawn)
-            || own.share_hashes.get(&from) != Some(&hash(&asked.share))
-        {
+        if own.founders.get(&from) != Some(&drawn) {
             return Err(Status::failed_precondition(format!(
                 "the cluster already exists, and node {} does not recognize the data directory of node {from}; if node {from} lost its directory, \
                  remove node {from} from the cluster, and start a node with a new id and --join",
@@ -276,7 +241,6 @@ mod tests {
             one.identity.incarnation
         );
         one.identity.cluster = Some(9);
-        one.identity.share_hashes = [(2, hash(&number(two.identity.share)))].into();
         one.identity.founders = [(2, two.identity.incarnation)].into();
         assert!(ask(&one, &two).is_ok());
     }
@@ -285,7 +249,6 @@ mod tests {
     fn initial_member_cannot_rejoin_with_a_new_data_directory() {
         let (mut one, two) = (founding(1), founding(2));
         one.identity.cluster = Some(9);
-        one.identity.share_hashes = [(2, hash(&number(two.identity.share)))].into();
         one.identity.founders = [(2, two.identity.incarnation)].into();
         assert_eq!(ask(&one, &founding(2)), Err(Code::FailedPrecondition));
     }
@@ -311,17 +274,5 @@ mod tests {
         let asked = founding(2).introduction(3);
         let answered = answer(&one.identity, &one.founders(), one.api, &asked);
         assert_eq!(answered.unwrap_err().code(), Code::InvalidArgument);
-    }
-
-    #[test]
-    fn caller_with_only_a_backup_gets_no_share_of_the_token() {
-        let (mut one, thief) = (founding(1), founding(2));
-        one.identity.cluster = Some(9);
-        one.identity.founders = [(2, thief.identity.incarnation)].into();
-        // Release 0.1 stored no hashes.
-        for hashes in [[].into(), [(2, hash(&number(7)))].into()] {
-            one.identity.share_hashes = hashes;
-            assert_eq!(ask(&one, &thief), Err(Code::FailedPrecondition));
-        }
     }
 }

@@ -14,7 +14,7 @@ use crate::base::peer_protocol::{number, read_number};
 use crate::base::tls::Credentials;
 use crate::base::token::Token;
 use crate::data_dir::identity::Identity;
-use crate::data_dir::open::{keep_token, token_file};
+use crate::data_dir::open::{is_stored, keep_token, new_token, token_file};
 
 /// Maximum time to wait for a leader that accepts this node.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
@@ -34,6 +34,13 @@ pub(crate) async fn bootstrap_or_join(
 ) -> Result<(Identity, Token), BootstrapError> {
     let (given, credentials) = (authenticator.token().cloned(), &authenticator.credentials);
     let is_new = identity.cluster.is_none();
+    // A cluster that already has a short token keeps working with it.
+    if let Some(token) = given.as_ref().filter(|token| token.is_short())
+        && config.join.is_none()
+        && (is_new || !is_stored(&config.data_dir, token))
+    {
+        return Err(BootstrapError::ShortToken);
+    }
     let (identity, token) = match (is_new, &config.join) {
         (false, _) => {
             let token = match given {
@@ -51,17 +58,27 @@ pub(crate) async fn bootstrap_or_join(
             )
         }
         (true, None) => {
+            let token = match given {
+                Some(token) => token,
+                None if config.peers.is_empty() => new_token()?,
+                None => return Err(BootstrapError::NewTokenNeeded),
+            };
             let founding = Bootstrap {
                 identity,
                 peers: config.peers(),
                 authenticator: authenticator.clone(),
                 api: config.api,
             };
-            let (mut identity, token) = founding.found().await?;
+            let mut identity = founding.found().await?;
             identity.places = config.peers();
             (identity, token)
         }
     };
+    if token.is_short() {
+        tracing::warn!(
+            "the cluster's token is short, so other programs may guess it: change it with --token-file and --previous-token-file"
+        );
+    }
     keep_token(&config.data_dir, &token)?;
     if is_new {
         identity.write(&config.data_dir)?;

@@ -5,7 +5,7 @@ pub(crate) mod join;
 
 use crate::base::admin_client::AdminError;
 use crate::base::tls::AddressError;
-use crate::base::token::TokenError;
+use crate::base::token::{CREATE_TOKEN, MIN_TOKEN_CHARS, TokenError};
 use crate::data_dir::DataDirError;
 
 /// The reason why a node does not become a member of a cluster.
@@ -19,6 +19,16 @@ pub enum BootstrapError {
         "--join needs --token-file: pass the file TOKEN from a member's data directory, or a copy of that file"
     )]
     TokenNeeded,
+    /// An initial member of a new cluster has `--peer`, but not `--token-file`.
+    #[error(
+        "a new cluster with several nodes needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`"
+    )]
+    NewTokenNeeded,
+    /// The token of `--token-file` is new to the cluster, and too short.
+    #[error(
+        "the token in --token-file has fewer than {MIN_TOKEN_CHARS} characters: create a random one with `{CREATE_TOKEN}`"
+    )]
+    ShortToken,
     /// The cluster, or one of its initial members, refuses this node.
     #[error("{0}")]
     Refused(String),
@@ -42,8 +52,11 @@ pub enum BootstrapError {
 }
 
 impl BootstrapError {
-    /// Returns true if this node tried to join a cluster, and the cluster has certainly not added it.
-    pub(crate) fn is_refused_join(&self) -> bool {
-        matches!(self, Self::Join(error) if !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. }))
+    /// Returns true if it is certain that no other node has stored this node's identity.
+    pub(crate) fn left_no_trace(&self) -> bool {
+        match self {
+            Self::Join(error) => !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. }),
+            other => matches!(other, Self::NewTokenNeeded | Self::ShortToken),
+        }
     }
 }

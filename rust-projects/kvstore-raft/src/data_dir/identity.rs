@@ -5,9 +5,7 @@
 //!   name keyproof              name of the cluster
 //!   node 1
 //!   incarnation 9c0f...        random number of this data directory; every new directory gets another one
-//!   share 51aa...              this founder's share of the token
 //!   founder 2 77b1...          another founder and its incarnation
-//!   share-hash 2 c4e0...       another founder and the hash of its share
 //!   place 1 127.0.0.1:2379     peer address of another member when this node became a member
 //!   cluster 03d2...            the cluster's id, computed from all founders' incarnations; missing until the cluster exists
 //! ```
@@ -35,12 +33,9 @@ pub(crate) struct Identity {
     pub(crate) name: String,
     pub(crate) node: NodeId,
     pub(crate) incarnation: u128,
-    pub(crate) share: u128,
     /// For each initial member of the cluster, including this node, the random id of its data directory; empty if this node joined an
     /// existing cluster.
     pub(crate) founders: BTreeMap<NodeId, u128>,
-    /// For each other initial member, the hash of its share of the token; empty if release 0.1 created the cluster.
-    pub(crate) share_hashes: BTreeMap<NodeId, u128>,
     /// True if the cluster may still have members of release 0.1, which cannot prove that they know the token.
     pub(crate) allows_old_nodes: bool,
     /// Peer addresses of the other members when this node became a member.
@@ -127,12 +122,10 @@ impl Identity {
     /// # Errors
     /// There is no random source.
     pub(crate) fn new(name: &str, node: NodeId) -> Result<Self, DataDirError> {
-        let drawn = || random().map_err(DataDirError::Random);
         Ok(Self {
             name: name.to_owned(),
             node,
-            incarnation: drawn()?,
-            share: drawn()?,
+            incarnation: random().map_err(DataDirError::Random)?,
             ..Self::default()
         })
     }
@@ -170,12 +163,9 @@ impl Identity {
             format!("name {}", self.name),
             format!("node {}", self.node),
             format!("incarnation {:032x}", self.incarnation),
-            format!("share {:032x}", self.share),
         ];
         let founders = self.founders.iter();
         lines.extend(founders.map(|(node, drawn)| format!("founder {node} {drawn:032x}")));
-        let hashes = self.share_hashes.iter();
-        lines.extend(hashes.map(|(node, hash)| format!("share-hash {node} {hash:032x}")));
         let places = self.places.iter();
         lines.extend(places.map(|(node, place)| format!("place {node} {place}")));
         lines.extend(
@@ -200,15 +190,12 @@ impl Identity {
                 "name" => identity.name = rest.to_owned(),
                 "node" => identity.node = rest.parse().ok()?,
                 "incarnation" => identity.incarnation = hex(rest)?,
-                "share" => identity.share = hex(rest)?,
+                // Earlier versions computed the token from these lines.
+                "share" | "share-hash" => {}
                 "cluster" => identity.cluster = Some(hex(rest)?),
                 "founder" => {
                     let (node, drawn) = rest.split_once(' ')?;
                     identity.founders.insert(node.parse().ok()?, hex(drawn)?);
-                }
-                "share-hash" => {
-                    let (node, hash) = rest.split_once(' ')?;
-                    identity.share_hashes.insert(node.parse().ok()?, hex(hash)?);
                 }
                 "place" => {
                     let (node, place) = rest.split_once(' ')?;
@@ -237,18 +224,19 @@ mod tests {
             name: "a name".to_owned(),
             founders: [(1, 5), (2, 1 << 127)].into(),
             places: [(3, "[::1]:2379".to_owned())].into(),
-            share_hashes: [(1, 9)].into(),
             cluster: Some(7),
             ..Identity::new("", 2).unwrap()
         };
         let text = identity.text();
-        assert_eq!(Identity::parse(&text), Some(identity));
+        assert_eq!(Identity::parse(&text).as_ref(), Some(&identity));
+        let earlier = format!("{text}share 51aa\nshare-hash 1 c4e0\n");
+        assert_eq!(Identity::parse(&earlier), Some(identity));
         for other in [
             "",
             "cluster keyproof node 1\n",
             &text.replace(MAGIC, "keyproof-node 3"),
             "keyproof-node 1\nnode 1\n",
-            &text.replace("share", "shore"),
+            &text.replace("place", "palace"),
         ] {
             assert_eq!(Identity::parse(other), None, "{other}");
         }

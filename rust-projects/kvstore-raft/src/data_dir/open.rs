@@ -13,7 +13,7 @@ use storage::file::{FileSystem, RealFs};
 use super::DataDirError;
 use super::engines::{StateDirs, StateError};
 use super::identity::Identity;
-use crate::base::token::{Token, write_private};
+use crate::base::token::{Token, random, write_private};
 
 /// Id of this node's Raft group in the log. The format of the log allows several Raft groups, but a node uses only one.
 pub(crate) const GROUP: raft_log::GroupId = 1;
@@ -24,15 +24,25 @@ pub fn token_file(dir: &Path) -> PathBuf {
     dir.join("TOKEN")
 }
 
+/// Creates a random token.
+pub(crate) fn new_token() -> Result<Token, DataDirError> {
+    random().map(Token::of).map_err(DataDirError::Random)
+}
+
+/// Returns whether the token file of the data directory contains `token`.
+pub(crate) fn is_stored(dir: &Path, token: &Token) -> bool {
+    Token::read(&token_file(dir)).is_ok_and(|found| found.matches(token.as_str()))
+}
+
 /// Writes the token to the token file of the data directory, unless the file contains it already.
 ///
 /// # Errors
 /// I/O errors.
 pub(crate) fn keep_token(dir: &Path, token: &Token) -> Result<(), DataDirError> {
-    let path = token_file(dir);
-    if Token::read(&path).is_ok_and(|found| found.matches(token.as_str())) {
+    if is_stored(dir, token) {
         return Ok(());
     }
+    let path = token_file(dir);
     let text = format!("{}\n", token.as_str());
     write_private(&path, &text).map_err(|source| DataDirError::Write { path, source })
 }

@@ -12,8 +12,8 @@ use storage::file::{FileSystem, RealFs};
 
 use super::DataDirError;
 use super::identity::Identity;
-use super::open::{GROUP, keep_token, log_dir, open, open_states};
-use crate::base::token::{Token, random};
+use super::open::{GROUP, keep_token, log_dir, new_token, open, open_states};
+use crate::base::token::random;
 
 /// Size of new log and state files in bytes. The node may create later files with another size.
 const SEGMENT_BYTES: u64 = 1 << 20;
@@ -90,7 +90,7 @@ fn fill(
     let mut identity = Identity::new(name, node)?;
     identity.founders = [(node, identity.incarnation)].into();
     identity.cluster = Some(identity.incarnation);
-    keep_token(partial, &Token::of(identity.share))?;
+    keep_token(partial, &new_token()?)?;
     identity.write(partial)?;
     Ok(last)
 }

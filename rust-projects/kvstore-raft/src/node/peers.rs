@@ -406,13 +406,7 @@ fn stopped() -> Status {
 impl Peer for Service {
     async fn found(&self, request: Request<pb::Founder>) -> Result<Response<pb::Founder>, Status> {
         let view = self.shared.look();
-        let asked = request.get_ref();
-        // A node has a token before the cluster exists only if the operator gave one.
-        let needs_token = view.identity.cluster.is_none() && view.authenticator.token().is_some();
-        if needs_token && !Connection::of(request.extensions()).knows_token() {
-            return Err(Status::unauthenticated(founding::SAME_TOKEN));
-        }
-        founding::answer(&view.identity, &view.founders, view.api, asked).map(Response::new)
+        founding::answer(&view.identity, &view.founders, view.api, request.get_ref()).map(Response::new)
     }
 
     async fn keep_alive(&self, request: Request<pb::Alive>) -> Result<Response<pb::End>, Status> {
