@@ -243,6 +243,7 @@ struct Queues {
     turn: u32,
     /// True once the node's thread has started to take requests.
     is_taken_from: bool,
+    is_stop_requested: bool,
     /// True once the node's thread has stopped.
     is_closed: bool,
 }
@@ -295,10 +296,9 @@ impl RequestReceiver {
         queues.others.retain(must_wait);
     }
 
-    /// Returns whether a request to stop the node is waiting.
-    pub(super) fn contains_stop(&self) -> bool {
-        let is_stop = |(request, _): &Item| matches!(request, NodeRequest::Stop);
-        self.0.queues().others.iter().any(is_stop)
+    /// Returns whether the node was asked to stop, even if a replica that has failed since then has taken the request.
+    pub(super) fn is_stop_requested(&self) -> bool {
+        self.0.queues().is_stop_requested
     }
 
     /// Returns the next request. Waits up to `patience` for it.
@@ -506,6 +506,7 @@ impl NodeHandle {
 
     /// Asks the node to stop.
     pub(crate) fn stop(&self) {
+        self.waiting.queues().is_stop_requested = true;
         self.send(NodeRequest::Stop);
     }
 }
@@ -555,7 +556,15 @@ mod tests {
         assert_eq!(state(&mut read).await, None);
         assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
         assert!(matches!(state(&mut export).await, Some(None)));
-        assert!(incoming.contains_stop());
+        assert!(matches!(incoming.try_next(), Some(NodeRequest::Stop)));
+    }
+
+    #[test]
+    fn stop_is_remembered_after_the_request_is_taken() {
+        let (inbox, incoming) = NodeHandle::new();
+        inbox.stop();
+        assert!(incoming.try_next().is_some());
+        assert!(incoming.is_stop_requested());
     }
 
     #[tokio::test]

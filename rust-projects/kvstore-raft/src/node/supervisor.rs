@@ -63,7 +63,7 @@ impl Supervisor {
             // The node can continue with damage that no command has run into.
             let is_usable = matches!(error, NodeError::FoundDamage(_));
             let is_repaired = self.repair(is_usable)?;
-            if self.incoming.contains_stop() {
+            if self.incoming.is_stop_requested() {
                 return Ok(Stop::Asked);
             }
             if !is_repaired && !is_usable && !matches!(error, NodeError::NoSpaceForSnapshot) {
@@ -108,7 +108,7 @@ impl Supervisor {
         // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
         while !self.peers().is_empty() && (is_deleted || began.elapsed() < REPAIR_TIMEOUT) {
             for (peer, client) in self.peers() {
-                if self.incoming.contains_stop() {
+                if self.incoming.is_stop_requested() {
                     return Ok(false);
                 }
                 self.incoming.drop_during_repair();
