@@ -20,13 +20,13 @@
 //! will never happen.
 
 use std::collections::{BTreeSet, HashMap};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Deadlock, Decided, Latches, MvccReader, Refusal, Request, Ticket,
+    Column, ConcurrencyManager, Deadlock, Decided, Latches, Refusal, Request, Ticket,
     Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
@@ -40,7 +40,7 @@ use super::api::KnownApi;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
-use super::work::{detached, look};
+use super::work::{detached, execute};
 use crate::base::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
@@ -83,7 +83,8 @@ pub(super) enum Failure {
     /// No node has issued this timestamp yet.
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
-    /// For the time of [`PATIENCE`], the quota for client requests was exhausted, or the log accepted no changes.
+    /// For the time of [`PATIENCE`], the quota for client requests was exhausted, or the log accepted no changes. Or other
+    /// requests use the memory for reads.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.
@@ -123,6 +124,8 @@ pub(super) struct Store {
     pub(super) api: KnownApi,
     state: Mutex<State>,
     tickets: AtomicU64,
+    /// Size of the values that the running requests have read.
+    pub(super) read_bytes: AtomicUsize,
     /// Held while the safe points change.
     pub(super) changing_points: tokio::sync::Mutex<()>,
 }
@@ -171,6 +174,7 @@ impl Store {
             oracle: LeaderOracle::default(),
             state: Mutex::default(),
             tickets: AtomicU64::new(1),
+            read_bytes: AtomicUsize::new(0),
             changing_points: tokio::sync::Mutex::default(),
         }
     }
@@ -293,7 +297,7 @@ impl Store {
             None => self.view(epoch).await?,
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
-        Ok(look(&*view, |view| request.decide(MvccReader::new(view)))?.reply)
+        Ok(execute(&request, &*view, &self.read_bytes)?.reply)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
@@ -388,8 +392,8 @@ impl Store {
             let points = safe_points(&*view)?;
             points.check(start_ts).map_err(Failure::Refused)?;
         }
-        let decided = look(&*view, |view| request.decide(MvccReader::new(view)));
-        Ok((held, lead.term, decided.map_err(Failure::from)))
+        let decided = execute(&request, &*view, &self.read_bytes);
+        Ok((held, lead.term, decided))
     }
 
     /// Applies the changes, releases the latches, and wakes requests that waited for removed locks. If nothing is to be changed, confirms

@@ -75,7 +75,8 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
     let scan = Scan {
         range: admission.scan(range, direction)?,
         direction,
-        limit: request.limit as usize,
+        // More pairs cannot fit into a reply: nearly all of them would take more than four bytes.
+        limit: (request.limit as usize).min(MAX_REPLY_BYTES / 4),
         at: read_at(request.version, context),
     };
     let at = scan.at.ts;

@@ -1,8 +1,10 @@
-//! Functions that complete a request after its client has disconnected, and that keep long reads from blocking other tasks.
+//! Functions that complete a request after its client has disconnected, that keep long reads from blocking other tasks, and that
+//! limit the memory of reads.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use percolator::{Decided, MvccReader, Request};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -11,6 +13,12 @@ use super::store::Failure;
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
+/// A value counts as one more record for each time that it has this number of bytes.
+const RECORD_BYTES: usize = 64 << 10;
+/// Maximum size of the values that the running requests of transactions have read. A request may keep all of them in memory.
+const MAX_READ_BYTES: usize = 256 << 20;
+/// A request may always read this number of bytes, however much the other requests have read.
+const MIN_READ_BYTES: usize = 1 << 20;
 
 /// Runs a request to completion, even if the caller is cancelled.
 pub(super) async fn detached<T: Send + 'static>(
@@ -37,55 +45,81 @@ pub(super) fn look<T, E>(
     view: &dyn Reader,
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Result<T, E> {
-    let glance = LimitedReader {
-        view,
-        read: AtomicUsize::new(0),
-    };
-    let done = work(&glance);
-    match glance.read.into_inner() > GLANCE {
+    let records = AtomicUsize::new(0);
+    let may_read = |bytes| add(&records, 1 + bytes / RECORD_BYTES) <= GLANCE;
+    let done = work(&LimitedReader { view, may_read });
+    match records.into_inner() > GLANCE {
         true => run_blocking(|| work(view)),
         false => done,
     }
 }
 
-/// A reader that fails after [`GLANCE`] records.
-struct LimitedReader<'a> {
+/// Computes the reply and the changes of a request. `all_bytes` counts the bytes that the running requests have read.
+///
+/// # Errors
+/// [`Failure::ReplyTooLong`] if the request reads too much, [`Failure::Busy`] if all requests together do; errors of the request.
+pub(super) fn execute<R: Request>(
+    request: &R,
+    view: &dyn Reader,
+    all_bytes: &AtomicUsize,
+) -> Result<Decided<R::Reply>, Failure> {
+    look(view, |view| {
+        let (own_bytes, is_refused) = (AtomicUsize::new(0), AtomicBool::new(false));
+        let may_read = |bytes| {
+            let (own, all) = (add(&own_bytes, bytes), add(all_bytes, bytes));
+            let fits = own <= MIN_READ_BYTES || all <= MAX_READ_BYTES;
+            is_refused.fetch_or(!fits, Ordering::Relaxed);
+            fits
+        };
+        let decided = request.decide(MvccReader::new(&LimitedReader { view, may_read }));
+        let own_bytes = own_bytes.into_inner();
+        all_bytes.fetch_sub(own_bytes, Ordering::Relaxed);
+        match is_refused.into_inner() {
+            true if own_bytes > MAX_READ_BYTES => Err(Failure::ReplyTooLong),
+            true => Err(Failure::Busy),
+            false => Ok(decided?),
+        }
+    })
+}
+
+/// Adds `more` to a counter, and returns the sum.
+fn add(counter: &AtomicUsize, more: usize) -> usize {
+    counter.fetch_add(more, Ordering::Relaxed) + more
+}
+
+/// A reader that calls `may_read` with the length of each value, and fails if the result is false.
+struct LimitedReader<'a, F> {
     view: &'a dyn Reader,
-    read: AtomicUsize,
+    may_read: F,
 }
 
-/// Counts records, and fails if there are more than [`GLANCE`].
-fn read(so_far: &AtomicUsize, records: usize) -> storage::Result<()> {
-    match so_far.fetch_add(records, Ordering::Relaxed) + records > GLANCE {
-        // No client sees this error, because the work is started again.
-        true => Err(Error::Backend {
-            engine: EngineKind::Kvs,
-            message: "the request reads too many records for a quick attempt and must be run again"
-                .into(),
-        }),
-        false => Ok(()),
-    }
+/// Returns `record` if it `is_allowed`.
+fn allowed<T>(is_allowed: bool, record: T) -> storage::Result<T> {
+    // No client sees this error: the function that has set the limit replaces it.
+    is_allowed.then_some(record).ok_or_else(|| Error::Backend {
+        engine: EngineKind::Kvs,
+        message: "the request reads too much".into(),
+    })
 }
 
-impl Reader for LimitedReader<'_> {
+impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
-        read(&self.read, 1)?;
-        self.view.get(key)
+        let value = self.view.get(key)?;
+        allowed((self.may_read)(value.as_ref().map_or(0, Bytes::len)), value)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
-        read(&self.read, keys.len())?;
-        self.view.multi_get(keys)
+        keys.iter().map(|key| self.get(key)).collect()
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        let (entries, so_far) = (self.view.scan(range, direction), &self.read);
-        Box::new(entries.map(|entry| read(so_far, 1).and(entry)))
+        let (entries, may_read) = (self.view.scan(range, direction), &self.may_read);
+        Box::new(entries.map(|entry| entry.and_then(|entry| allowed(may_read(entry.1.len()), entry))))
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let (keys, so_far) = (self.view.scan_keys(range, direction), &self.read);
-        Box::new(keys.map(|key| read(so_far, 1).and(key)))
+        let (keys, may_read) = (self.view.scan_keys(range, direction), &self.may_read);
+        Box::new(keys.map(|key| allowed(may_read(0), key?)))
     }
 
     fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {

@@ -216,3 +216,26 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
         assert_eq!(granted.recv().await, Some(*next));
     }
 }
+
+#[tokio::test]
+async fn memory_for_the_values_that_requests_read_is_limited() {
+    let world = World::new();
+    let (store, epoch) = (&world.store, world.epoch());
+    let key = Bytes::from_static(b"x\0\0\0large");
+    let (value, max_read_ts) = (Intent::Put(vec![0; 512 << 10].into()), Timestamp::ZERO);
+    let mode = Mode::OnePhase { max_read_ts };
+    let put = prewrite(key.clone(), value, world.timestamp().await, mode);
+    store.change(put, epoch).await.unwrap();
+    let read = async |times| {
+        let (keys, ts) = (vec![key.clone(); times], world.timestamp().await);
+        let at = percolator::ReadAt::new(ts);
+        let pairs = store.read_at(percolator::BatchGet { keys, at }, ts, epoch);
+        pairs.await.map(|pairs| pairs.len())
+    };
+    assert!(matches!(read(600).await, Err(Failure::ReplyTooLong)));
+    assert_eq!(read(500).await.unwrap(), 500);
+    // Other requests use nearly all of the memory.
+    store.read_bytes.store(256 << 20, Ordering::Relaxed);
+    assert!(matches!(read(4).await, Err(Failure::Busy)));
+    assert_eq!(read(1).await.unwrap(), 1);
+}
