@@ -3,7 +3,7 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use percolator::{Acquire, Commit, Get, Intent, Mode, Prewrite, ReadAt, Release};
+use percolator::{Acquire, BatchGet, Commit, Get, Intent, Mode, MvccReader, Prewrite, ReadAt, Release};
 use storage::{Engine, KeyRange};
 use tokio::sync::mpsc;
 
@@ -221,15 +221,14 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
 async fn memory_for_the_values_that_requests_read_is_limited() {
     let world = World::new();
     let (store, epoch) = (&world.store, world.epoch());
-    let key = Bytes::from_static(b"x\0\0\0large");
     let (value, max_read_ts) = (Intent::Put(vec![0; 512 << 10].into()), Timestamp::ZERO);
     let mode = Mode::OnePhase { max_read_ts };
-    let put = prewrite(key.clone(), value, world.timestamp().await, mode);
+    let put = fake::prewrite(key(), value, world.timestamp().await, mode);
     store.change(put, epoch).await.unwrap();
     let read = async |times| {
-        let (keys, ts) = (vec![key.clone(); times], world.timestamp().await);
-        let at = percolator::ReadAt::new(ts);
-        let pairs = store.read_at(percolator::BatchGet { keys, at }, ts, epoch);
+        let (keys, ts) = (vec![key(); times], world.timestamp().await);
+        let at = ReadAt::new(ts);
+        let pairs = store.read_at(BatchGet { keys, at }, ts, epoch);
         pairs.await.map(|pairs| pairs.len())
     };
     assert!(matches!(read(600).await, Err(Failure::ReplyTooLong)));
