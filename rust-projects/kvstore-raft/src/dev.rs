@@ -229,7 +229,9 @@ impl Dev {
             return Ok(());
         }
         for node in nodes {
-            while TcpStream::connect(node.addr).await.is_err() || !is_member(&node_dir(dir, node.id)) {
+            while TcpStream::connect(node.addr).await.is_err()
+                || !is_member(&node_dir(dir, node.id))
+            {
                 if logs.try_join_next().is_some() {
                     return Err(DevError::Exited);
                 }

@@ -92,7 +92,12 @@ impl RunError {
             Self::Access(_)
             | Self::MetricsNotLoopback(_)
             | Self::Token(_)
-            | Self::Bootstrap(BootstrapError::Token(_) | BootstrapError::TokenNeeded | BootstrapError::NewTokenNeeded | BootstrapError::ShortToken) => 2,
+            | Self::Bootstrap(
+                BootstrapError::Token(_)
+                | BootstrapError::TokenNeeded
+                | BootstrapError::NewTokenNeeded
+                | BootstrapError::ShortToken,
+            ) => 2,
             Self::Node(NodeError::PeerAddress(_)) => 1,
             Self::Node(_) => 3,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))

@@ -187,7 +187,9 @@ impl Authenticator {
             }
             Ok(stream) if self.allows_old_nodes() => Ok(self.without_proofs(stream)),
             Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
-            Err(_) if self.allows_old_nodes() => Ok(self.without_proofs(connect_tcp(host, port).await?)),
+            Err(_) if self.allows_old_nodes() => {
+                Ok(self.without_proofs(connect_tcp(host, port).await?))
+            }
             _ => Err(ProofError::Unsupported.into()),
         }
     }
@@ -329,7 +331,8 @@ mod tests {
             send(&mut tls, b"HTTP/1.1 400 Bad Request").await.unwrap();
             (tls, old_node.accept().await.unwrap().0)
         };
-        let (stream, (_tls, mut accepted)) = tokio::join!(node.connect(&host, port, &tokens), accept);
+        let (stream, (_tls, mut accepted)) =
+            tokio::join!(node.connect(&host, port, &tokens), accept);
         let mut stream = stream.unwrap();
         send(&mut stream, &[1]).await.unwrap();
         assert_eq!(accepted.read_u8().await.unwrap(), 1);

@@ -55,7 +55,9 @@ impl BootstrapError {
     /// Returns true if it is certain that no other node has stored this node's identity.
     pub(crate) fn left_no_trace(&self) -> bool {
         match self {
-            Self::Join(error) => !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. }),
+            Self::Join(error) => {
+                !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. })
+            }
             other => matches!(other, Self::NewTokenNeeded | Self::ShortToken),
         }
     }

@@ -26,8 +26,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Deadlock, Decided, Latches, Refusal, Request, Ticket,
-    Timestamp, decode_key,
+    Column, ConcurrencyManager, Deadlock, Decided, Latches, Refusal, Request, Ticket, Timestamp,
+    decode_key,
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};

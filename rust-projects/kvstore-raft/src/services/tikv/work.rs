@@ -114,7 +114,9 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let (entries, may_read) = (self.view.scan(range, direction), &self.may_read);
-        Box::new(entries.map(|entry| entry.and_then(|entry| allowed(may_read(entry.1.len()), entry))))
+        Box::new(
+            entries.map(|entry| entry.and_then(|entry| allowed(may_read(entry.1.len()), entry))),
+        )
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {

@@ -3,7 +3,9 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use percolator::{Acquire, BatchGet, Commit, Get, Intent, Mode, MvccReader, Prewrite, ReadAt, Release};
+use percolator::{
+    Acquire, BatchGet, Commit, Get, Intent, Mode, MvccReader, Prewrite, ReadAt, Release,
+};
 use storage::{Engine, KeyRange};
 use tokio::sync::mpsc;
 
