@@ -4,7 +4,7 @@
 
 mod support;
 
-use std::net::TcpStream;
+use std::net::{TcpListener, TcpStream};
 
 use support::place;
 use test_support::{
@@ -74,6 +74,7 @@ fn node_with_a_wrong_clock_reports_it() {
         [format!("127.0.0.1:{}", place.port(3)), place.peer_addr(3)],
     );
     command.args([1, 2].map(|id| format!("--peer={id}={}", place.peer_addr(id))));
+    command.arg(place.token_option());
     clock.attach(&mut command);
     let _nodes = [
         place.start(1),
@@ -149,6 +150,16 @@ fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
     place.ask(1, &["GET", "photo"]);
     nodes[2].kill();
     assert_repaired(&place, &mut nodes[1], "precious");
+}
+
+#[test]
+fn repair_asks_all_nodes_although_the_first_ones_hang() {
+    let (place, _nodes) = cluster_with_damaged_value(true);
+    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (hanging, working) = (hanging.local_addr().unwrap(), place.peer_addr(3));
+    let peers = format!("--peer=1={hanging},3={hanging},4={working}");
+    let _node = place.start_with(2, &[peers]);
+    place.logs(2, "repaired the state");
 }
 
 #[test]

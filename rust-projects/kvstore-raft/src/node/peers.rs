@@ -13,7 +13,7 @@ use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
 use proto::peer::peer_server::{Peer, PeerServer};
 use raft::{Message, NodeId, Refused};
-use replica::{PeerMessage, Registry, Snapshot};
+use replica::{Answer, PeerMessage, Registry, Snapshot};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
@@ -27,6 +27,7 @@ use crate::base::authentication::ProofError;
 use crate::base::config::CommonSettings;
 use crate::base::connections::Connection;
 use crate::base::handshake::{LogRateLimiter, distrust};
+use crate::base::metrics::Consistency;
 use crate::base::peer_protocol as convert;
 use crate::base::tls::AddressError;
 use crate::bootstrap::initial_members as founding;
@@ -342,9 +343,7 @@ impl Service {
         let view = self.shared.look();
         // The listener has checked this when the stream began, but the cluster may have been upgraded since.
         if !connection.knows_token() && !view.authenticator.allows_old_nodes() {
-            return Err(Status::unauthenticated(
-                "the sender has not proved that it knows the token",
-            ));
+            return Err(unproven());
         }
         if view.identity.cluster.is_none() {
             return Err(Status::unavailable(
@@ -395,6 +394,10 @@ impl Drop for StreamSender<'_> {
     }
 }
 
+fn unproven() -> Status {
+    Status::unauthenticated("the sender has not proved that it knows the token")
+}
+
 fn stopped() -> Status {
     Status::unavailable("this node has stopped")
 }
@@ -403,13 +406,8 @@ fn stopped() -> Status {
 impl Peer for Service {
     async fn found(&self, request: Request<pb::Founder>) -> Result<Response<pb::Founder>, Status> {
         let view = self.shared.look();
-        let asked = request.get_ref();
-        // A node has a token before the cluster exists only if the operator gave one.
-        let needs_token = view.identity.cluster.is_none() && view.authenticator.token().is_some();
-        if needs_token && !Connection::of(request.extensions()).knows_token() {
-            return Err(Status::unauthenticated(founding::SAME_TOKEN));
-        }
-        founding::answer(&view.identity, &view.founders, view.api, asked).map(Response::new)
+        founding::answer(&view.identity, &view.founders, view.api, request.get_ref())
+            .map(Response::new)
     }
 
     async fn keep_alive(&self, request: Request<pb::Alive>) -> Result<Response<pb::End>, Status> {
@@ -440,6 +438,18 @@ impl Peer for Service {
         Ok(Response::new(Box::pin(
             pieces.map(move |piece| piece.map(chunk)),
         )))
+    }
+
+    async fn check_majority(
+        &self,
+        request: Request<pb::CheckMajorityRequest>,
+    ) -> Result<Response<pb::End>, Status> {
+        let request = request.get_ref();
+        self.check_member(&request.cluster, request.from)?;
+        match self.inbox.ask(Vec::new(), Consistency::Write).await {
+            Answer::Replies(_) => Ok(Response::new(pb::End {})),
+            _ => Err(Status::unavailable("the cluster accepts no writes")),
+        }
     }
 
     async fn messages(
@@ -496,9 +506,13 @@ impl Peer for Service {
         // Two snapshots at the same time would need twice the disk space.
         let _turn = self.turn.lock().await;
         tracing::info!(from, index = snapshot.last.index, "receiving a snapshot");
-        let staged = snapshots::receive(states, snapshot.clone(), first.data, stream).await;
+        let authenticator = self.shared.look().authenticator.clone();
+        let staged = tokio::select! {
+            staged = snapshots::receive(states, snapshot.clone(), first.data, stream) => staged,
+            () = authenticator.old_nodes_forbidden(), if !connection.knows_token() => Err(unproven()),
+        };
         let staged = staged.inspect_err(|status| {
-            if status.code() == tonic::Code::ResourceExhausted {
+            if snapshots::is_disk_full(status) {
                 self.inbox
                     .send(NodeRequest::NoSpaceForSnapshot(snapshot.last.index));
             }

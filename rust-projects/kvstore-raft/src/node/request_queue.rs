@@ -243,6 +243,7 @@ struct Queues {
     turn: u32,
     /// True once the node's thread has started to take requests.
     is_taken_from: bool,
+    is_stop_requested: bool,
     /// True once the node's thread has stopped.
     is_closed: bool,
 }
@@ -281,10 +282,23 @@ impl RequestReceiver {
         self.0.queues().take()
     }
 
-    /// Returns whether a request to stop the node is waiting.
-    pub(super) fn contains_stop(&self) -> bool {
-        let is_stop = |(request, _): &Item| matches!(request, NodeRequest::Stop);
-        self.0.queues().others.iter().any(is_stop)
+    /// Drops the requests that need not wait for the end of a repair. Otherwise they would pile up, and a received snapshot would keep the disk
+    /// space that the repair needs. Requests of Redis clients stay, because they have a quota.
+    pub(super) fn drop_during_repair(&self) {
+        let must_wait = |(request, _): &Item| {
+            matches!(
+                request,
+                NodeRequest::Execute(..) | NodeRequest::Removed | NodeRequest::Stop
+            )
+        };
+        let mut queues = self.0.queues();
+        queues.clients.retain(must_wait);
+        queues.others.retain(must_wait);
+    }
+
+    /// Returns whether the node was asked to stop, even if a replica that has failed since then has taken the request.
+    pub(super) fn is_stop_requested(&self) -> bool {
+        self.0.queues().is_stop_requested
     }
 
     /// Returns the next request. Waits up to `patience` for it.
@@ -492,6 +506,7 @@ impl NodeHandle {
 
     /// Asks the node to stop.
     pub(crate) fn stop(&self) {
+        self.waiting.queues().is_stop_requested = true;
         self.send(NodeRequest::Stop);
     }
 }
@@ -527,6 +542,30 @@ mod tests {
     }
 
     const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
+
+    #[tokio::test]
+    async fn only_redis_requests_and_stops_wait_for_a_repair() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut read = pin!(inbox.ask(get(1), Consistency::Read));
+        let (mut lead, mut export) = (pin!(inbox.lead()), pin!(inbox.export()));
+        assert_eq!(state(&mut read).await, None);
+        assert_eq!(state(&mut lead).await, None);
+        assert!(state(&mut export).await.is_none());
+        inbox.stop();
+        incoming.drop_during_repair();
+        assert_eq!(state(&mut read).await, None);
+        assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
+        assert!(matches!(state(&mut export).await, Some(None)));
+        assert!(matches!(incoming.try_next(), Some(NodeRequest::Stop)));
+    }
+
+    #[test]
+    fn stop_is_remembered_after_the_request_is_taken() {
+        let (inbox, incoming) = NodeHandle::new();
+        inbox.stop();
+        assert!(incoming.try_next().is_some());
+        assert!(incoming.is_stop_requested());
+    }
 
     #[tokio::test]
     async fn requests_over_the_count_limit_are_refused() {

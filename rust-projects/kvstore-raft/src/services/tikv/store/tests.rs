@@ -3,7 +3,9 @@
 use std::future::poll_fn;
 use std::task::Poll;
 
-use percolator::{Acquire, Commit, Get, Intent, Mode, Prewrite, ReadAt, Release};
+use percolator::{
+    Acquire, BatchGet, Commit, Get, Intent, Mode, MvccReader, Prewrite, ReadAt, Release,
+};
 use storage::{Engine, KeyRange};
 use tokio::sync::mpsc;
 
@@ -215,4 +217,26 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
         release.await.unwrap();
         assert_eq!(granted.recv().await, Some(*next));
     }
+}
+
+#[tokio::test]
+async fn memory_for_the_values_that_requests_read_is_limited() {
+    let world = World::new();
+    let (store, epoch) = (&world.store, world.epoch());
+    let (value, max_read_ts) = (Intent::Put(vec![0; 512 << 10].into()), Timestamp::ZERO);
+    let mode = Mode::OnePhase { max_read_ts };
+    let put = fake::prewrite(key(), value, world.timestamp().await, mode);
+    store.change(put, epoch).await.unwrap();
+    let read = async |times| {
+        let (keys, ts) = (vec![key(); times], world.timestamp().await);
+        let at = ReadAt::new(ts);
+        let pairs = store.read_at(BatchGet { keys, at }, ts, epoch);
+        pairs.await.map(|pairs| pairs.len())
+    };
+    assert!(matches!(read(600).await, Err(Failure::ReplyTooLong)));
+    assert_eq!(read(500).await.unwrap(), 500);
+    // Other requests use nearly all of the memory.
+    store.read_bytes.store(256 << 20, Ordering::Relaxed);
+    assert!(matches!(read(4).await, Err(Failure::Busy)));
+    assert_eq!(read(1).await.unwrap(), 1);
 }
