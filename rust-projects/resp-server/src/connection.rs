@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 use bytes::BytesMut;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
-use wire::{Limits, Protocol, ProtocolError, Reply, Request, RequestParser};
+use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
 
-use crate::passwords::{TOO_MANY_GUESSES, first_secret_argument};
+use crate::passwords::first_secret_argument;
 use crate::{Client, Handler, Memory, Next, Server, Slot, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
@@ -48,8 +48,8 @@ pub struct Requests {
     /// True while the client may send only small requests, because it has not authenticated.
     is_restricted: bool,
     client: Arc<Client>,
-    /// The next request if it contains a password that may have to wait, and true once the wait is over.
-    delayed: Option<(Request, bool)>,
+    /// The next request if it contains a password that is delayed, and the remaining delay.
+    delayed: Option<(Request, Duration)>,
     error: Option<ProtocolError>,
 }
 
@@ -96,12 +96,15 @@ impl Requests {
     #[inline]
     pub fn take(&mut self) -> Option<Request> {
         if self.delayed.is_some() {
-            let ready = self.delayed.take_if(|(_, has_waited)| *has_waited);
+            let ready = self.delayed.take_if(|(_, delay)| delay.is_zero());
             return ready.map(|(request, _)| request);
         }
         match self.parser.parse(&mut self.input) {
             Ok(Some(request)) if first_secret_argument(&request.args).is_some() => {
-                self.delayed = Some((request, false));
+                let Some(delay) = self.client.password_delay() else {
+                    return Some(request);
+                };
+                self.delayed = Some((request, delay));
                 None
             }
             Ok(request) => request,
@@ -196,14 +199,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             }
             match next {
                 Next::Read => {
-                    if let Some((_, has_waited)) = &mut self.requests.delayed {
-                        *has_waited = self.client.wait_for_password_check().await;
-                        if !*has_waited {
-                            Reply::error(TOO_MANY_GUESSES)
-                                .encode(Protocol::Resp2, &mut self.output);
-                            self.send().await?;
-                            return Ok(self.linger().await?);
-                        }
+                    if let Some((_, delay)) = &mut self.requests.delayed {
+                        time::sleep(std::mem::take(delay)).await;
                     } else if !self.receive(stopped.as_mut()).await? {
                         return Ok(());
                     }
@@ -454,6 +451,31 @@ async fn timeout(after: Option<Duration>) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::{Clients, Config};
+
+    #[test]
+    fn wrong_passwords_delay_other_connections_of_the_address() {
+        let config = Config {
+            password: secrets::Secret::new(b"right"),
+            ..Config::default()
+        };
+        let clients = Arc::new(Clients::new(config, Arc::default()));
+        let client = |port: u16| {
+            let addr = ([127, 0, 0, 1], port).into();
+            Arc::new(Client::new(port.into(), addr, addr, Arc::clone(&clients)))
+        };
+        for port in 1..=5 {
+            assert!(!client(port).check_password(b"default", b"wrong"));
+        }
+        for login in ["auth right", "HELLO 3 AUTH default right"] {
+            let mut requests = Requests::new(client(6));
+            requests
+                .input
+                .extend(format!("PING\n{login}\nPING\n").bytes());
+            assert!(requests.take().is_some());
+            assert_eq!([requests.take(), requests.take()], [None, None], "{login}");
+        }
+    }
 
     #[test]
     fn read_buffer_grows_and_shrinks_with_the_received_data() {

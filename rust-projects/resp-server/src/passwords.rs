@@ -1,83 +1,60 @@
-//! Checks passwords, and limits how fast clients can guess them.
+//! Checks passwords, and slows down clients that guess them.
 //!
-//! After a wrong password, the server checks no password from the same IP address for [`PAUSE`], whatever the number of connections. The right
-//! password must wait too: otherwise a client could take a missing reply as "wrong". Connections wait in the order of their arrival, so an honest
-//! client waits for at most one guess of each other connection. A repeated wrong password causes no pause, because it is not a new guess. So an
-//! application with an outdated password does not delay other clients.
+//! After a few wrong passwords from an IP address, the server waits before it checks each further password from this address. It waits before the
+//! check, and also for the right password: otherwise a client could take a missing reply as "wrong", and try again on a new connection. The delay is
+//! limited, so wrong passwords never lock out a client that knows the right one.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::net::{IpAddr, Ipv6Addr};
-use std::sync::Arc;
+use std::net::IpAddr;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::time;
 
 use crate::log_limit::LogLimit;
 use crate::{Client, lock};
 
-/// Time after a wrong password in which no password from the same address is checked.
-const PAUSE: Duration = Duration::from_millis(100);
-/// Time after which a connection stops waiting. Without it, the guesses of closed connections would delay other clients long after an attack.
-const MAX_WAIT: Duration = Duration::from_secs(5);
-/// Number of addresses that the server remembers. A further one replaces the address whose pause ends first.
-const MAX_ADDRESSES: usize = 4096;
-/// Number of wrong passwords that the server remembers for each address.
-const MAX_HASHES: usize = 8;
-
-/// The reply to a client that has waited for [`MAX_WAIT`].
-pub(crate) const TOO_MANY_GUESSES: &str = "ERR the password was not checked, because too many wrong passwords come from your IP address: try again later";
+/// Number of wrong passwords after which the delay begins.
+const FREE_FAILURES: u32 = 5;
+/// The first delay. It doubles with each further wrong password, up to [`MAX_DELAY`].
+const FIRST_DELAY: Duration = Duration::from_millis(50);
+/// The longest delay. It is below the usual timeouts of client libraries.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+/// Time without a wrong password after which an address has no delay any more.
+const FORGET_AFTER: Duration = Duration::from_secs(60);
+/// Number of counters. Addresses with the same hash share one, so an attacker with many addresses can neither fill the memory nor avoid the delay.
+const COUNTERS: u64 = 4096;
 
 /// The recent wrong passwords of all addresses.
 #[derive(Debug, Default)]
 pub(crate) struct Failures {
     hasher: RandomState,
-    by_address: HashMap<IpAddr, Guesses>,
+    /// The number of wrong passwords and the time of the last one, by the hash of the address.
+    counters: HashMap<u64, (u32, Instant)>,
     log: LogLimit,
 }
 
-/// The recent wrong passwords of one address.
-#[derive(Debug)]
-struct Guesses {
-    paused_until: Instant,
-    /// The hashes of the latest wrong passwords, the newest first.
-    hashes: VecDeque<u64>,
-    /// The connection that holds this lock is the next one whose password is checked.
-    queue: Arc<tokio::sync::Mutex<()>>,
-}
-
 impl Failures {
-    fn add(&mut self, address: IpAddr, login: [&[u8]; 2], now: Instant) {
-        let all = &mut self.by_address;
-        if all.len() == MAX_ADDRESSES
-            && !all.contains_key(&address)
-            && let Some((&oldest, _)) = all.iter().min_by_key(|(_, other)| other.paused_until)
-        {
-            all.remove(&oldest);
-        }
-        let guesses = all.entry(address).or_insert_with(|| Guesses {
-            paused_until: now,
-            hashes: VecDeque::new(),
-            queue: Arc::default(),
-        });
-        let hash = self.hasher.hash_one(login);
-        if !guesses.hashes.contains(&hash) {
-            guesses.hashes.truncate(MAX_HASHES - 1);
-            guesses.hashes.push_front(hash);
-            // Several threads can check passwords at the same time. Then their pauses add up.
-            guesses.paused_until =
-                (guesses.paused_until + PAUSE).clamp(now + PAUSE, now + MAX_WAIT);
+    fn key(&self, address: IpAddr) -> u64 {
+        self.hasher.hash_one(address) % COUNTERS
+    }
+
+    fn count(&self, address: IpAddr, now: Instant) -> u32 {
+        match self.counters.get(&self.key(address)) {
+            Some(&(count, last)) if now < last + FORGET_AFTER => count,
+            _ => 0,
         }
     }
-}
 
-/// Returns the address for which the passwords of a client count. For IPv6 it is the /64 network, because one machine can use all its addresses.
-fn counted_address(address: IpAddr) -> IpAddr {
-    match address.to_canonical() {
-        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
-        address => address,
+    fn add(&mut self, address: IpAddr, now: Instant) {
+        let count = self.count(address, now).saturating_add(1);
+        self.counters.insert(self.key(address), (count, now));
+    }
+
+    fn delay(&self, address: IpAddr, now: Instant) -> Option<Duration> {
+        let doublings = self.count(address, now).checked_sub(FREE_FAILURES)?;
+        Some((FIRST_DELAY * 2_u32.saturating_pow(doublings)).min(MAX_DELAY))
     }
 }
 
@@ -91,31 +68,9 @@ pub(crate) fn first_secret_argument(args: &[Bytes]) -> Option<usize> {
 }
 
 impl Client {
-    /// Reads a part of the wrong passwords from this client's address. Returns `None` if there were none.
-    fn guesses<T>(&self, read: impl FnOnce(&Guesses) -> T) -> Option<T> {
-        let address = counted_address(self.peer.ip());
-        lock(&self.clients.failures)
-            .by_address
-            .get(&address)
-            .map(read)
-    }
-
-    /// Waits until the next password of this client may be checked. Returns false if this takes longer than [`MAX_WAIT`].
-    pub(crate) async fn wait_for_password_check(&self) -> bool {
-        // A pipeline of many passwords must not keep the thread from serving other connections.
-        tokio::task::yield_now().await;
-        let Some(queue) = self.guesses(|guesses| Arc::clone(&guesses.queue)) else {
-            return true;
-        };
-        let wait = async {
-            let _first = queue.lock().await;
-            while let Some(end) = self.guesses(|guesses| guesses.paused_until)
-                && end > Instant::now()
-            {
-                time::sleep_until(end.into()).await;
-            }
-        };
-        time::timeout(MAX_WAIT, wait).await.is_ok()
+    /// Returns the time that the next password of this client must wait; `None` if it can be checked at once.
+    pub(crate) fn password_delay(&self) -> Option<Duration> {
+        lock(&self.clients.failures).delay(self.peer.ip(), Instant::now())
     }
 
     /// Returns true if `user` and `password` are right. Otherwise, counts and logs the failure.
@@ -128,7 +83,7 @@ impl Client {
         }
         let total = clients.stats.auth_failures.fetch_add(1, Ordering::Relaxed) + 1;
         let (mut failures, now) = (lock(&clients.failures), Instant::now());
-        failures.add(counted_address(self.peer.ip()), [user, password], now);
+        failures.add(self.peer.ip(), now);
         if failures.log.allows(now) {
             tracing::warn!(peer = %self.peer, total, "a client sent a wrong password");
         }
@@ -147,29 +102,31 @@ mod tests {
     }
 
     #[test]
-    fn only_a_new_wrong_password_causes_a_pause() {
+    fn delay_grows_to_one_second_and_ends_after_a_minute() {
         let (mut failures, now) = (Failures::default(), Instant::now());
-        for password in [b"a", b"b", b"c"].repeat(100) {
-            failures.add(address(1), [b"default", password], now);
+        let mut delays_ms = Vec::new();
+        for _ in 0..100 {
+            let delay = failures.delay(address(1), now);
+            delays_ms.push(delay.unwrap_or_default().as_millis());
+            failures.add(address(1), now);
         }
-        assert_eq!(
-            failures.by_address[&address(1)].paused_until,
-            now + 3 * PAUSE
-        );
+        assert_eq!(delays_ms[..10], [0, 0, 0, 0, 0, 50, 100, 200, 400, 800]);
+        assert_eq!(delays_ms[10..], [1000; 90]);
+        assert_eq!(failures.delay(address(1), now + FORGET_AFTER), None);
     }
 
     #[test]
-    fn only_addresses_of_one_ipv6_network_count_together() {
-        let counted = |text: &str| counted_address(text.parse().unwrap());
-        assert_eq!(counted("fd00::1"), counted("fd00::1:2:3:4"));
-        assert_ne!(counted("fd00::1"), counted("fd00:0:0:1::1"));
-        assert_ne!(counted("::ffff:10.0.0.1"), counted("::ffff:10.0.0.2"));
+    fn wrong_passwords_do_not_delay_other_addresses() {
+        let (mut failures, now) = (Failures::default(), Instant::now());
+        (0..100).for_each(|_| failures.add(address(0), now));
+        let delayed = (1..1000).filter_map(|other| failures.delay(address(other), now));
+        assert!(delayed.count() < 20, "only addresses with the same hash");
     }
 
     #[test]
     fn many_addresses_take_bounded_memory() {
         let (mut failures, now) = (Failures::default(), Instant::now());
-        (0..5000).for_each(|number| failures.add(address(number), [b"", b""], now));
-        assert_eq!(failures.by_address.len(), MAX_ADDRESSES);
+        (0..10_000).for_each(|number| failures.add(address(number), now));
+        assert!(failures.counters.len() <= 4096);
     }
 }

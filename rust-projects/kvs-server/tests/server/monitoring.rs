@@ -1,8 +1,6 @@
 //! Tests of the commands, metrics and log lines for operators.
 
-use std::io::Write;
 use std::net::TcpStream;
-use std::time::Instant;
 
 use serde_json::{Value, json};
 use test_support::client_commands::{self, exchange};
@@ -56,30 +54,6 @@ fn wrong_passwords_are_counted_and_logged() {
     let path = secret_file(dir.path(), "s3cret");
     let (server, _dir) = Server::in_memory(&["--password-file", path.to_str().unwrap()]);
     client_commands::check_wrong_passwords(server.addr.port(), || server.log());
-}
-
-#[test]
-fn connections_of_one_address_share_the_guess_limit() {
-    let dir = tempfile::tempdir().unwrap();
-    let path = secret_file(dir.path(), "s3cret");
-    let (server, _dir) = Server::in_memory(&["--password-file", path.to_str().unwrap()]);
-    let began = Instant::now();
-    let guess = |number: usize| {
-        let mut stream = TcpStream::connect(server.addr).unwrap();
-        let name = ["AUTH", "HELLO 3 AUTH default"][number % 2];
-        let request = format!("{name} guess-{number}\r\nQUIT\r\n");
-        stream.write_all(request.as_bytes()).unwrap();
-        stream
-    };
-    let streams: Vec<_> = (0..200).map(guess).collect();
-    let replies = streams.into_iter().map(std::io::read_to_string);
-    let (checked, refused): (Vec<_>, Vec<_>) = replies
-        .map(Result::unwrap)
-        .partition(|reply| reply.starts_with("-WRONGPASS"));
-    let allowed = 10 * (began.elapsed().as_secs() + 2);
-    assert!(checked.len() as u64 <= allowed, "{}", checked.len());
-    assert!(refused.iter().all(|reply| reply.contains("not checked")));
-    server.raw().ask(b"AUTH s3cret\r\n", b"+OK\r\n");
 }
 
 #[test]
