@@ -223,7 +223,7 @@ impl ClientHandler {
     /// Turns requests into steps until no requests are left, or until their total size reaches [`MAX_PLANNED_BYTES`]. Returns what to do
     /// with the connection afterwards.
     async fn plan(&mut self, requests: &mut Requests) -> Next {
-        let mut bytes = 0;
+        let (mut bytes, began) = (0, coarse_time());
         while let Some(request) = requests.take() {
             // A client without the password must not cause work for the node's thread.
             match request.args.first().filter(|_| self.is_allowed()) {
@@ -273,8 +273,10 @@ impl ClientHandler {
             }
             let protocol = self.session.reply_protocol();
             bytes += step.as_ref().map_or(0, Step::memory_bytes);
+            // Commands such as CLIENT LIST run on this thread, which also carries heartbeats. So let other tasks run after each tick of the clock.
+            let must_yield = matches!(step, Some(Step::Reply(_))) && coarse_time() != began;
             self.steps.extend(step.map(|step| (protocol, step)));
-            if bytes >= MAX_PLANNED_BYTES || self.may_change_database() {
+            if bytes >= MAX_PLANNED_BYTES || must_yield || self.may_change_database() {
                 return Next::Again;
             }
         }
