@@ -67,8 +67,7 @@ impl Failures {
             guesses.hashes.truncate(MAX_HASHES - 1);
             guesses.hashes.push_front(hash);
             // Several threads can check passwords at the same time. Then their pauses add up.
-            guesses.paused_until =
-                (guesses.paused_until + PAUSE).clamp(now + PAUSE, now + MAX_WAIT);
+            guesses.paused_until = guesses.paused_until.max(now) + PAUSE;
         }
     }
 }
