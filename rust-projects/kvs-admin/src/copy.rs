@@ -32,8 +32,8 @@ pub(crate) fn copy(from: &Path, to: &Path) -> Result<Copied, Failure> {
         _ => {}
     }
     refuse_node_state(to)?;
-    let _lock = RealFs.lock_dir_to_read(from)?;
     let partial = PartialDir::create(to)?;
+    let _lock = RealFs.lock_dir_to_read(from)?;
     let (files, bytes) = fill(from, partial.path())?;
     partial.publish("KEYPROOF")?;
     Ok(Copied::new(from, to, files, bytes))

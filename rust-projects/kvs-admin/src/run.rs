@@ -54,11 +54,11 @@ fn backup(
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
             let saved = online::save(dir, addr, password_file)?;
-            let copied = copy::copy(&saved, to)?;
-            // The server's copy would keep old values on its disk.
+            let copied = copy::copy(&saved, to);
+            // The server's copy would keep old values on its disk, so remove it even after a failure.
             let _lock = RealFs.lock_dir(&saved)?;
             std::fs::remove_dir_all(&saved).map_err(Failure::io("remove", &saved))?;
-            Ok(copied)
+            copied
         }
         copied => copied,
     }

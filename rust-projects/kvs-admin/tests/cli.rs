@@ -426,11 +426,20 @@ fn backup_of_a_running_server_copies_only_a_new_bgsave() {
     let addr = listener.local_addr().unwrap().to_string();
     let saved = Path::new(&data.dir).join("bgsave");
     std::thread::spawn(move || {
+        serve_bgsave(&listener, || {
+            engine.checkpoint(&saved).unwrap();
+            fs::remove_file(saved.join("0000000001.segment")).unwrap();
+        });
         serve_bgsave(&listener, || engine.checkpoint(&saved).unwrap());
         // A server with another data directory creates no backup here.
         serve_bgsave(&listener, || {});
     });
     let backup = |to| run(&["backup", &data.dir, &data.path(to), "--addr", &addr]);
+    // An unusable target is refused before BGSAVE is sent.
+    fs::create_dir_all(data.path("sunday/other")).unwrap();
+    assert!(stderr(&backup("sunday")).contains("not empty"));
+    assert!(stderr(&backup("monday")).contains("damaged"));
+    assert!(!data.root.join("data/bgsave").exists());
     assert_code(&backup("monday"), 0);
     assert!(!data.root.join("data/bgsave").exists());
     let copy = LogEngine::open(&data.root.join("monday"), options()).unwrap();
