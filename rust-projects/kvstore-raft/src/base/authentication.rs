@@ -26,6 +26,7 @@
 use std::error::Error;
 use std::io;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
 use ring::hmac;
@@ -48,6 +49,10 @@ const CLIENT: &[u8] = b"client";
 const SERVER: &[u8] = b"server";
 /// Size of the buffers of a connection to a node of release 0.1.
 const BUFFER_BYTES: usize = 64 << 10;
+/// Time without received data after which a client sends an HTTP/2 ping.
+const PING_INTERVAL: Duration = Duration::from_secs(2);
+/// Time after which a client closes a connection whose ping has no answer. After a network failure, TCP alone can pause for two more minutes.
+const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A byte stream with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -162,8 +167,10 @@ impl Authenticator {
             }
         });
         // The connector ignores this URL. With `https`, tonic would add a second layer of TLS.
-        let endpoint =
-            Endpoint::from_static("http://localhost").origin(without_proofs.uri().clone());
+        let endpoint = Endpoint::from_static("http://localhost")
+            .origin(without_proofs.uri().clone())
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .keep_alive_timeout(PING_TIMEOUT);
         Ok(endpoint.connect_with_connector_lazy(connector))
     }
 
@@ -339,6 +346,25 @@ mod tests {
         node.allow_old_nodes(false);
         let _ = send(&mut stream, &[2]).await;
         accepted.read_u8().await.unwrap_err();
+    }
+
+    #[tokio::test]
+    async fn connection_to_a_silent_node_is_closed() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let (node, address) = (node([1, 1]), listener.local_addr().unwrap().to_string());
+        let mut client = proto::peer::peer_client::PeerClient::new(node.channel(&address).unwrap());
+        let call = timeout(
+            test_support::DEADLINE,
+            client.messages(tokio_stream::pending()),
+        );
+        let accept = async {
+            let socket = listener.accept().await.unwrap().0;
+            let mut stream = node.credentials.acceptor().accept(socket).await.unwrap();
+            assert!(node.verify(&mut stream).await.unwrap());
+            stream
+        };
+        let (ended, _stream) = tokio::join!(call, accept);
+        ended.unwrap().unwrap_err();
     }
 
     #[tokio::test]
