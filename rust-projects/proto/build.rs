@@ -12,6 +12,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(sources, ["proto"])?;
     tonic_prost_build::configure()
         .bytes(".")
+        // An error takes about a kilobyte, and a reply can have several hundred thousand pairs.
+        .boxed(".kvrpcpb.KvPair.error")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -8,8 +8,9 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
+use proto::tikv::pdpb::{UpdateServiceGcSafePointRequest, pd_client::PdClient};
 use support::place;
-use test_support::{Process, check_client_memory_budget, http_get, memory_bytes, until};
+use test_support::{Process, check_client_memory_budget, http_get, leader, memory_bytes, until};
 use wire::Reply;
 
 #[test]
@@ -47,6 +48,30 @@ fn idle_connections_do_not_stop_a_node() {
         assert_eq!(place.ask(1, &["GET", "key"]), Reply::bulk("value"));
     }
     assert_eq!(node.ended(), None);
+}
+
+#[tokio::test]
+async fn follower_forwards_requests_on_one_connection() {
+    let place = place(2, 2);
+    let nodes = [1, 2].map(|id| place.start(id));
+    place.ask(1, &["SET", "key", "value"]);
+    let follower = 3 - leader(place.port(1));
+    let files = format!("/proc/{}/fd", nodes[follower - 1].id());
+    let count_files = || std::fs::read_dir(&files).unwrap().count();
+    let before = count_files();
+    let url = format!("http://{}", place.peer_addr(follower));
+    let client = PdClient::connect(url).await.unwrap();
+    let mut requests = tokio::task::JoinSet::new();
+    for _ in 0..200 {
+        let (mut client, request) = (client.clone(), UpdateServiceGcSafePointRequest::default());
+        requests.spawn(async move { client.update_service_gc_safe_point(request).await.is_ok() });
+    }
+    let mut answered = 0;
+    while let Some(is_ok) = requests.join_next().await {
+        answered += usize::from(is_ok.unwrap());
+        assert!(count_files() < before + 50);
+    }
+    assert!(answered > 0);
 }
 
 #[test]

@@ -26,6 +26,7 @@
 //!                           primary p of that lock here, and no w p by 10:                       PrimaryNotCommitted
 //! ```
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
@@ -69,6 +70,7 @@ impl Request for Commit {
         let (mut at, mut committed_at) = (commit_ts, commit_ts);
         // The primary named by the previous lock. All locks of a transaction usually name the same primary, so it is checked only once.
         let mut primary = None;
+        let keys = LazyCell::new(|| self.keys_to_latch());
         for key in &self.keys {
             let lock = columns.lock(key)?;
             if let Some(lock) = lock.as_ref().filter(|lock| lock.start_ts == start_ts) {
@@ -82,7 +84,7 @@ impl Request for Commit {
                 }
                 if primary.as_ref() != Some(&lock.primary) && lock.primary != *key {
                     if self.held.contains(&lock.primary) {
-                        let is_with_them = self.keys.contains(&lock.primary);
+                        let is_with_them = keys.contains(&lock.primary);
                         at = as_primary(columns, key, lock, is_with_them)?.unwrap_or(commit_ts);
                         committed_at = at;
                     }

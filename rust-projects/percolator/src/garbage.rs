@@ -45,6 +45,12 @@ pub struct Collect {
     pub safe_point: Timestamp,
 }
 
+impl Collect {
+    /// Maximum number of versions that one request removes, so that its changes fit into an entry of the log. If a request has removed this
+    /// number, send it again.
+    pub const MAX_VERSIONS: usize = 1024;
+}
+
 impl Request for Collect {
     type Reply = usize;
     const NAME: &'static str = "collect";
@@ -55,7 +61,8 @@ impl Request for Collect {
         for key in &self.keys {
             let lock = columns.lock(key)?;
             if lock.is_none_or(|lock| lock.start_ts > self.safe_point) {
-                removed += collect_key(&mut draft, key, self.safe_point)?;
+                let limit = Self::MAX_VERSIONS - removed;
+                removed += collect_key(&mut draft, key, self.safe_point, limit)?;
             }
         }
         Ok(draft.finish(removed))
@@ -66,23 +73,40 @@ impl Request for Collect {
     }
 }
 
-fn collect_key(draft: &mut Draft<'_>, key: &[u8], safe_point: Timestamp) -> Result<usize> {
+/// Removes up to `limit` versions of `key`, and returns their number.
+fn collect_key(
+    draft: &mut Draft<'_>,
+    key: &[u8],
+    safe_point: Timestamp,
+    limit: usize,
+) -> Result<usize> {
     let mut is_newest = true;
     let mut removed = 0;
+    // If the newest version is a deletion, it hides the older values. So it is removed last.
+    let mut deletion = None;
     for record in draft.columns.records(key, safe_point) {
+        if removed == limit {
+            break;
+        }
         let (commit_ts, write) = record?;
         let is_kept = is_newest && write.kind == WriteKind::Put;
+        let is_deletion = is_newest && write.kind == WriteKind::Delete;
         if matches!(write.kind, WriteKind::Put | WriteKind::Delete) {
             is_newest = false;
         }
-        if is_kept {
-            continue;
+        if is_deletion {
+            deletion = Some(commit_ts);
+        } else if !is_kept {
+            removed += 1;
+            draft.delete_write(key, commit_ts);
+            if write.kind == WriteKind::Put && write.short_value.is_none() {
+                draft.delete_value(key, write.start_ts);
+            }
         }
+    }
+    if let Some(commit_ts) = deletion.filter(|_| removed < limit) {
         removed += 1;
         draft.delete_write(key, commit_ts);
-        if write.kind == WriteKind::Put && write.short_value.is_none() {
-            draft.delete_value(key, write.start_ts);
-        }
     }
     Ok(removed)
 }
@@ -113,7 +137,7 @@ pub fn garbage(
             return Ok(found);
         };
         rest = rest_of(&rest, key.clone(), Direction::Forward);
-        if collect_key(&mut Draft::new(columns), &key, safe_point)? > 0 {
+        if collect_key(&mut Draft::new(columns), &key, safe_point, 1)? > 0 {
             found.keys.push(key);
         }
     }

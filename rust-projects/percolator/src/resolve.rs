@@ -13,7 +13,8 @@
 //! It trusts the request about the outcome of the transaction: send [`crate::CheckStatus`] first. Only [`ResolveRolledBack`] checks the primaries
 //! itself.
 
-use std::collections::BTreeSet;
+use std::collections::btree_map::Entry;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use storage::{Direction, KeyRange};
@@ -83,12 +84,19 @@ impl Request for ResolveRolledBack {
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
         let mut draft = Draft::new(columns);
+        // The outcome for each primary. Finding it may take a read of each secondary, so it is not repeated for each key.
+        let mut fates = BTreeMap::new();
         for key in &self.keys {
             let lock = columns
                 .lock(key)?
                 .filter(|lock| lock.start_ts == self.start_ts);
             let Some(lock) = lock else { continue };
-            match fate_of(columns, &lock, &self.held)? {
+            let fate = match fates.entry((lock.primary.clone(), lock.kind == LockKind::Pessimistic))
+            {
+                Entry::Occupied(known) => *known.get(),
+                Entry::Vacant(new) => *new.insert(fate_of(columns, &lock, &self.held)?),
+            };
+            match fate {
                 Some(Fate::Committed(commit_ts)) => commit_lock(&mut draft, key, &lock, commit_ts)?,
                 Some(Fate::RolledBack) => rollback_lock(&mut draft, key, &lock)?,
                 None => {}

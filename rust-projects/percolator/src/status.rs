@@ -132,7 +132,7 @@ fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Resul
     }
     // The secondaries, not this lock, decide whether an asynchronous commit is complete.
     if lock.secondaries.is_some() && !request.force_two_phases {
-        let lock = lock.info(key);
+        let lock = lock.info_with_secondaries(key);
         return Ok(TxnStatus::Alive {
             lock,
             pushed: false,
@@ -147,7 +147,7 @@ fn locked(draft: &mut Draft<'_>, request: &CheckStatus, mut lock: Lock) -> Resul
         return Ok(TxnStatus::RolledBack(RollbackCause::Expired));
     }
     let pushed = push(draft, request, &mut lock);
-    let lock = lock.info(key);
+    let lock = lock.info_with_secondaries(key);
     Ok(TxnStatus::Alive { lock, pushed })
 }
 

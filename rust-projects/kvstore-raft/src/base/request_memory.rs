@@ -9,7 +9,7 @@ use axum::extract::Request;
 use axum::response::Response;
 use bytes::{Buf, Bytes, BytesMut};
 use hyper::body::{Body as HttpBody, Frame};
-use proto::tikv::kvrpcpb::KvPair;
+use proto::tikv::kvrpcpb::KeyError;
 use tonic::Status;
 use tower::ServiceExt;
 
@@ -41,6 +41,7 @@ pub(super) async fn answer(
     let method = match request.uri().path() {
         "/pdpb.PD/Tso" => Method::Timestamps,
         "/tikvpb.Tikv/RawBatchPut" => Method::PutPairs,
+        "/tikvpb.Tikv/KvPrewrite" => Method::Prewrite,
         _ => Method::Other,
     };
     let request = request.map(|body| RequestBody {
@@ -73,6 +74,7 @@ enum Method {
     /// The client may wait for the headers of the reply before it sends the first message.
     Timestamps,
     PutPairs,
+    Prewrite,
     Other,
 }
 
@@ -127,15 +129,15 @@ impl HttpBody for RequestBody {
 /// after decoding.
 fn decoded_bytes(message: &[u8], method: Method) -> usize {
     let of_field = |(number, content): (usize, &[u8])| match (number, method) {
-        // Field 1 of a request is its context, which contains lists of numbers.
-        (1, _) => content.len() * size_of::<u64>(),
+        // Field 1 of a request is its context, which contains lists of numbers. The other fields are such lists.
+        (1, _) | (6, Method::PutPairs) | (7 | 100, Method::Prewrite) => {
+            content.len().max(1) * size_of::<u64>()
+        }
         // Field 1 of a pair is an error, which contains further lists. Regular clients omit it.
         (2, Method::PutPairs) => {
             let errors = fields(content).filter(|&(number, _)| number == 1);
-            size_of::<KvPair>()
-                + errors
-                    .map(|(_, error)| error.len() * ITEM_BYTES)
-                    .sum::<usize>()
+            let errors = errors.map(|(_, error)| size_of::<KeyError>() + error.len() * ITEM_BYTES);
+            ITEM_BYTES + errors.sum::<usize>()
         }
         _ => ITEM_BYTES,
     };
@@ -239,8 +241,13 @@ mod tests {
                 .await
                 .is_none()
         );
-        let empty_pairs = [0x12, 0].repeat(3000);
-        assert!(echo(connection, 6000, &empty_pairs).await.is_none());
+        let empty_pairs = [0x12, 0].repeat(6000);
+        assert!(echo(connection, 12_000, &empty_pairs).await.is_none());
+        let empty_errors = [0x12, 2, 0x0a, 0].repeat(1500);
+        assert!(echo(connection, 6000, &empty_errors).await.is_none());
+        // 2^17 times to live of one byte each.
+        let ttls = [&[0x32, 0x80, 0x80, 8][..], &vec![0; 1 << 17]].concat();
+        assert!(echo(connection, 4 + (1 << 17), &ttls).await.is_none());
         assert!(echo(connection, 60, &empty_pairs[..60]).await.is_some());
     }
 

@@ -60,7 +60,7 @@ fn entry(engine_key: &[u8], value: Option<&Bytes>) -> String {
 fn lock(lock: &Lock) -> String {
     let value = lock.short_value.as_ref();
     let value = value.map_or(String::new(), |value| format!(" = {}", text(value)));
-    format!("{}{value}", info(&lock.info(b"")))
+    format!("{}{value}", info(&lock.info_with_secondaries(b"")))
 }
 
 /// Formats a lock as clients see it, without its key.

@@ -10,9 +10,10 @@ use storage::{Direction, KeyRange};
 use tonic::Status;
 
 use super::refusal::locked;
+use super::route::MAX_KEY_BYTES;
 
 /// A reply with fields for errors.
-pub(super) trait Reply: Default {
+pub(super) trait Reply: Default + prost::Message {
     /// Sets the error about the region. The client then looks up the region again, or asks another node.
     fn set_region(&mut self, error: errorpb::Error);
 
@@ -56,7 +57,7 @@ reply! {
     fn set_key(&mut self, error: pb::KeyError) -> Result<(), Status> {
         // tikv-client reads the errors only from the pairs, and treats an empty list as the end of the data.
         self.pairs = vec![pb::KvPair {
-            error: Some(error.clone()),
+            error: Some(Box::new(error.clone())),
             ..pb::KvPair::default()
         }];
         self.error = Some(error);
@@ -64,7 +65,7 @@ reply! {
     }
     fn key_errors(&self) -> impl Iterator<Item = &pb::KeyError> {
         // An error about the whole request is also stored in the pairs.
-        self.pairs.iter().filter_map(|pair| pair.error.as_ref())
+        self.pairs.iter().filter_map(|pair| pair.error.as_deref())
     };
     BatchGetResponse ScanResponse
 }
@@ -103,7 +104,10 @@ reply! {
 }
 
 /// Returns the range `[start, end)`. An empty `end` means that the range has no end.
-pub(super) fn range(start: Bytes, end: Bytes) -> KeyRange {
+pub(super) fn range(mut start: Bytes, mut end: Bytes) -> KeyRange {
+    // No key is this long, so the range keeps the same keys. A scan copies its bounds for each key.
+    start.truncate(MAX_KEY_BYTES + 1);
+    end.truncate(MAX_KEY_BYTES + 1);
     KeyRange {
         start: Bound::Included(start),
         end: match end.is_empty() {
@@ -148,7 +152,7 @@ pub(super) fn pair(pair: Pair) -> pb::KvPair {
             error: None,
         },
         Err(lock) => pb::KvPair {
-            error: Some(locked(&lock)),
+            error: Some(Box::new(locked(&lock))),
             key,
             value: Bytes::new(),
         },

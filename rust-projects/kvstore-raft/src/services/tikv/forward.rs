@@ -1,9 +1,39 @@
 //! Connections to the leader, for requests that reach another node.
 
+use std::sync::{Mutex, PoisonError};
+
+use raft::Term;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
+use super::store::Store;
 use crate::node::cluster_state::{ClusterState, Shared};
+
+/// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on this node.
+const MAX_FORWARDED: usize = 16;
+
+/// The connection to the leader, with the leader's term and address. All forwarded requests share it: with a connection for each request, a
+/// client could use up the file descriptors of this node.
+#[derive(Default)]
+pub(super) struct LeaderChannel(Mutex<Option<(Term, String, Channel)>>);
+
+impl LeaderChannel {
+    /// Returns the connection to the leader of `view`; `None` if its address is unknown or invalid.
+    fn get(&self, view: &ClusterState) -> Option<Channel> {
+        let term = view.standing.term;
+        let address = &view.registry.get(view.standing.leader?)?.peer_addr;
+        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((last_term, last_address, channel)) = &*last
+            && (*last_term, last_address) == (term, address)
+        {
+            return Some(channel.clone());
+        }
+        let endpoint = view.authenticator.credentials.endpoint(address).ok()?;
+        let channel = endpoint.concurrency_limit(MAX_FORWARDED).connect_lazy();
+        *last = Some((term, address.clone(), channel.clone()));
+        Some(channel)
+    }
+}
 
 /// The location of the leader.
 pub(super) enum LeaderLocation {
@@ -16,25 +46,17 @@ pub(super) enum LeaderLocation {
 }
 
 /// Returns the location of the leader. If there is none, waits until one is elected, at the latest until `deadline`.
-pub(super) async fn way(shared: &Shared, deadline: Instant) -> LeaderLocation {
+pub(super) async fn way(store: &Store, deadline: Instant) -> LeaderLocation {
+    let shared = store.shared();
     if leader(shared, deadline).await.is_none() {
         return LeaderLocation::Nowhere;
     }
     let view = shared.look();
-    let leader = view.standing.leader;
-    if leader == Some(view.identity.node) {
+    if view.standing.leader == Some(view.identity.node) {
         return LeaderLocation::Here;
     }
-    let member = leader.and_then(|leader| view.registry.get(leader));
-    let endpoint = member.and_then(|member| {
-        view.authenticator
-            .credentials
-            .endpoint(&member.peer_addr)
-            .ok()
-    });
-    endpoint.map_or(LeaderLocation::Nowhere, |endpoint| {
-        LeaderLocation::There(endpoint.connect_lazy())
-    })
+    let channel = store.to_leader.get(&view);
+    channel.map_or(LeaderLocation::Nowhere, LeaderLocation::There)
 }
 
 /// Waits until there is a leader whose address is known, and returns it. Returns `None` if there is none at `deadline`.

@@ -5,6 +5,7 @@ use proto::tikv::tikvpb::tikv_server::Tikv;
 use std::sync::Arc;
 use tonic::{Request, Response, Status};
 
+use super::MAX_CLIENT_MESSAGE_BYTES;
 use super::convert::Reply;
 use super::refusal::tell;
 use super::store::{Failure, Store};
@@ -37,6 +38,10 @@ impl KvService {
             Ok(outcome) => outcome,
             Err(status) => return (Outcome::Failed, Err(status)),
         };
+        // tonic checks the size only after it has encoded the whole reply.
+        if reply.encoded_len() > MAX_CLIENT_MESSAGE_BYTES {
+            return (Outcome::Failed, Err(Failure::ReplyTooLong.into()));
+        }
         for error in reply.key_errors() {
             self.count(error);
             if outcome == Outcome::Answered {

@@ -14,8 +14,7 @@ use replica::Epoch;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::store::{Failure, Store};
-use super::work::detached;
+use super::store::{Failure, Reads, Store};
 use crate::base::now_ms;
 
 /// The place of a request in a key's queue. After the request was woken, no other request in the queue is woken until this value is dropped.
@@ -58,9 +57,7 @@ impl Store {
     ) -> Result<Vec<Option<Bytes>>, Failure> {
         let mut place = None;
         loop {
-            let store = Arc::clone(self);
-            let attempt = store.attempt(request.clone(), epoch, deadline, place);
-            match detached(attempt).await? {
+            match self.attempt(&request, epoch, deadline, place).await? {
                 Attempt::Locked(values) => return Ok(values),
                 Attempt::Wait(mut waiting) => {
                     // If this node loses leadership in the meantime, the next attempt fails, at the latest after the deadline.
@@ -72,13 +69,13 @@ impl Store {
     }
 
     async fn attempt(
-        self: Arc<Self>,
-        request: Acquire,
+        self: &Arc<Self>,
+        request: &Acquire,
         epoch: Epoch,
         deadline: Instant,
         mut place: Option<Permit>,
     ) -> Result<Attempt, Failure> {
-        let (held, term, decided) = self.decide(request.clone(), epoch).await?;
+        let (held, term, decided) = self.decide(request.clone(), epoch, Reads::Limited).await?;
         let locks = match decided {
             Err(Failure::Refused(Refusal::Locked(locks))) if Instant::now() < deadline => locks,
             decided => {
@@ -95,7 +92,7 @@ impl Store {
             place.holder = there.map(|lock| lock.start_ts);
         }
         // Join the queue while the latch is held, so that the lock cannot be released in between.
-        let place = self.wait_for(&request, &locks, held.ticket, deadline)?;
+        let place = self.wait_for(request, &locks, held.ticket, deadline)?;
         Ok(Attempt::Wait(place))
     }
 

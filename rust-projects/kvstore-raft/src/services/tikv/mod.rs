@@ -65,8 +65,10 @@ use store::Store;
 
 /// Maximum size of a request, slightly above TiKV's own limit.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
-/// Maximum size of the pairs in a reply: clients accept messages of up to 4 MiB.
-const MAX_REPLY_BYTES: usize = (4 << 20) - (64 << 10);
+/// Maximum size of a message that clients accept.
+const MAX_CLIENT_MESSAGE_BYTES: usize = 4 << 20;
+/// Maximum size of the pairs in a reply.
+const MAX_REPLY_BYTES: usize = MAX_CLIENT_MESSAGE_BYTES - (64 << 10);
 
 /// Adds TiKV's services to the routes of a node, and starts their background tasks.
 pub(crate) fn add_services(routes: Routes, shared: &Shared, inbox: &NodeHandle) -> Routes {

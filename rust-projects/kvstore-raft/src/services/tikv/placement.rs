@@ -102,7 +102,7 @@ impl PlacementService {
     ) -> Result<Option<PdClient<Channel>>, Status> {
         let sender = &mut header.get_or_insert_default().sender_id;
         let was_passed_on = std::mem::replace(sender, PASSED_ON) == PASSED_ON;
-        match forward::way(self.store.shared(), Instant::now() + PATIENCE).await {
+        match forward::way(&self.store, Instant::now() + PATIENCE).await {
             LeaderLocation::Here => Ok(None),
             LeaderLocation::There(channel) if !was_passed_on => Ok(Some(PdClient::new(channel))),
             LeaderLocation::There(_) | LeaderLocation::Nowhere => Err(Failure::NotLeader.into()),

@@ -38,8 +38,9 @@ impl Store {
         change: impl FnOnce(&mut SafePoints) -> T + Send + 'static,
     ) -> Result<T, Failure> {
         let store = Arc::clone(self);
+        let alone = Arc::clone(&self.changing_points).lock_owned().await;
         detached(async move {
-            let _alone = store.changing_points.lock().await;
+            let _alone = alone;
             let lead = store.lead().await?;
             let mut points = safe_points(lead.engine.latest())?;
             let changed = change(&mut points);

@@ -15,7 +15,7 @@ use super::convert::{ascending, direction};
 use super::route::{Admission, Mode, check_value};
 use super::store::{Failure, Store};
 use super::values::{Swap, Write, column, living, value_of};
-use super::work::look;
+use super::work::look_limited;
 
 type Result<T> = std::result::Result<T, Failure>;
 
@@ -85,14 +85,14 @@ pub(super) async fn batch_get(
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
-    let pairs = look(&*view, |view| {
+    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
         let mut pairs = Pairs::default();
         for key in &request.keys {
             if let Some(value) = value_of(view, key, now_ms)? {
                 pairs.add(key.clone(), value.payload)?;
             }
         }
-        Ok::<_, Failure>(pairs)
+        Ok(pairs)
     })?;
     Ok(pb::RawBatchGetResponse {
         pairs: pairs.found,
@@ -269,10 +269,10 @@ pub(super) async fn scan(
     let range = admission.scan(range, direction)?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.limit, request.key_only);
-    let pairs = look(&*view, |view| {
+    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
         let mut pairs = Pairs::default();
         pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
-        Ok::<_, Failure>(pairs)
+        Ok(pairs)
     })?;
     Ok(pb::RawScanResponse {
         kvs: pairs.found,
@@ -293,12 +293,12 @@ pub(super) async fn batch_scan(
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.each_limit, request.key_only);
-    let pairs = look(&*view, |view| {
+    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
         let mut pairs = Pairs::default();
         for range in &ranges {
             pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;
         }
-        Ok::<_, Failure>(pairs)
+        Ok(pairs)
     })?;
     Ok(pb::RawBatchScanResponse {
         kvs: pairs.found,

@@ -1,13 +1,13 @@
 //! Requests that check the status of other transactions, and commit or remove their locks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    CheckSecondaries, CheckStatus, LockInfo, LockKind, MvccReader, Refusal, Resolve,
+    CheckSecondaries, CheckStatus, LockInfo, LockKind, MvccReader, Refusal, Release, Resolve,
     ResolveRolledBack, RollbackCause, ScanLocks, Secondaries, Timestamp, TxnStatus,
 };
 use proto::tikv::kvrpcpb::{self as pb, Action};
@@ -18,7 +18,7 @@ use storage::{Batch, Direction, KeyRange};
 use super::convert::range;
 use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
-use super::route::{Admission, Mode, check_version};
+use super::route::{Admission, Mode, check_key_length, check_version};
 use super::store::{Failure, PATIENCE, Store};
 use super::transactional::admit;
 use super::values;
@@ -69,7 +69,7 @@ pub(super) async fn check_status(
 }
 
 /// Returns the status of a transaction. If its primary key has neither a lock nor a record, looks for other locks of the transaction in
-/// `region`. Completes or rolls back an expired asynchronous commit before it returns the status.
+/// `region`. Decides an expired asynchronous commit before it returns the status.
 async fn status(
     store: &Arc<Store>,
     check: CheckStatus,
@@ -77,7 +77,7 @@ async fn status(
     region: &KeyRange,
 ) -> Result<TxnStatus> {
     let (now, force_two_phases) = (check.now, check.force_two_phases);
-    match store.change(check.clone(), epoch).await {
+    match store.change_unlimited(check.clone(), epoch).await {
         Err(Failure::Refused(Refusal::TxnNotFound { .. })) => {
             unknown_at_primary(store, check, epoch, region).await
         }
@@ -112,7 +112,7 @@ async fn unknown_at_primary(
     match locks.into_iter().next() {
         Some(lock) if lock.is_expired(check.now) => {
             check.rollback_if_unknown = true;
-            store.change(check, epoch).await
+            store.change_unlimited(check, epoch).await
         }
         Some(lock) => Ok(TxnStatus::Alive {
             // This is not the primary lock, so its list of secondary keys is not valid.
@@ -127,24 +127,31 @@ async fn unknown_at_primary(
     }
 }
 
-/// Commits or rolls back an expired asynchronous commit, depending on its secondary locks. `primary` is the lock of the primary key.
+/// Commits or rolls back the lock `primary` of an expired asynchronous commit, depending on the secondary locks.
 /// tikv-client 0.4.0 does not complete such a commit itself, and may even roll back a transaction that is committed.
 async fn finish(store: &Arc<Store>, primary: LockInfo, epoch: Epoch) -> Result<TxnStatus> {
     let start_ts = primary.start_ts;
-    let mut keys = primary.secondaries.clone().unwrap_or_default();
-    let check = CheckSecondaries {
-        keys: keys.clone(),
-        start_ts,
-    };
-    let said = store.change(check, epoch).await?;
-    let commit_ts = said.commit_ts(primary.min_commit_ts);
-    keys.push(primary.key.clone());
+    let keys = BTreeSet::from_iter(primary.secondaries.iter().flatten());
+    let keys = Vec::from_iter(keys.into_iter().cloned());
+    let mut commit_ts = Some(primary.min_commit_ts);
+    for keys in keys.chunks(RESOLVED_TOGETHER) {
+        let Some(lowest) = commit_ts else { break };
+        let keys = keys.to_vec();
+        let check = CheckSecondaries { keys, start_ts };
+        let state = store.change_unlimited(check, epoch).await?;
+        commit_ts = state.commit_ts(lowest);
+        if let Secondaries::Committed(_) = state {
+            break;
+        }
+    }
+    // A faulty client may have committed a secondary key at a timestamp that the primary's lock does not allow.
+    let commit_ts = commit_ts.map(|commit_ts| commit_ts.max(primary.min_commit_ts));
     let resolve = Resolve {
-        keys,
+        keys: vec![primary.key.clone()],
         start_ts,
         commit_ts,
     };
-    match store.change(resolve, epoch).await {
+    match store.change_unlimited(resolve, epoch).await {
         // Another client has finished the transaction differently in the meantime. The next request gets the final status.
         Err(Failure::Refused(_)) => {
             return Ok(TxnStatus::Alive {
@@ -234,15 +241,17 @@ async fn resolve_keys(
     fates: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
 ) -> Result<()> {
-    for (&start_ts, &commit_ts) in fates {
-        let resolve = Resolve {
-            keys: keys.clone(),
-            start_ts,
-            commit_ts,
-        };
-        store.change(resolve, epoch).await?;
-    }
-    Ok(())
+    // A rollback writes a record for each key, so several transactions would multiply the size of the request.
+    let (1, Some((&start_ts, &commit_ts))) = (fates.len(), fates.first_key_value()) else {
+        let why = "the request names keys and several transactions: send one request for each transaction";
+        return Err(Failure::Invalid(why.into()));
+    };
+    let resolve = Resolve {
+        keys,
+        start_ts,
+        commit_ts,
+    };
+    store.change(resolve, epoch).await
 }
 
 /// Commits or rolls back all locks in `region` that belong to the transactions in `fates`, in batches. `fates` contains the commit
@@ -322,24 +331,53 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
         };
         range.start = Bound::Excluded(last.key.clone());
         for lock in locks {
-            let check = CheckStatus {
-                primary: lock.primary,
-                start_ts: lock.start_ts,
-                caller_start_ts: Timestamp::ZERO,
-                now: Timestamp::MAX,
-                rollback_if_unknown: true,
-                about_pessimistic_lock: lock.kind == LockKind::Pessimistic,
-                force_two_phases: false,
-            };
-            let all = KeyRange::all();
-            let commit_ts = match status(store, check, epoch, &all).await? {
-                TxnStatus::Committed(commit_ts) => Some(commit_ts),
-                _ => None,
-            };
-            let keys = vec![lock.key];
-            finish_keys(store, keys, lock.start_ts, commit_ts, epoch, &all).await?;
+            finish_lock(store, lock, epoch).await?;
         }
     }
+}
+
+/// Commits or removes a lock of a transaction that started at or below the safe point. This must succeed for every lock that a client can
+/// write, because garbage collection cannot continue before.
+async fn finish_lock(store: &Arc<Store>, lock: LockInfo, epoch: Epoch) -> Result<()> {
+    let (keys, start_ts) = (vec![lock.key], lock.start_ts);
+    if lock.kind == LockKind::Pessimistic {
+        // The key was not prewritten, so its value is the same whether the transaction is committed or not.
+        let release = Release {
+            keys,
+            start_ts,
+            for_update_ts: Timestamp::MAX,
+        };
+        return store.change_unlimited(release, epoch).await;
+    }
+    let check = CheckStatus {
+        primary: lock.primary,
+        start_ts,
+        caller_start_ts: Timestamp::ZERO,
+        now: Timestamp::MAX,
+        rollback_if_unknown: true,
+        about_pessimistic_lock: false,
+        force_two_phases: false,
+    };
+    // Release 0.1 accepted a primary key of any length.
+    let status = match check_key_length(&check.primary) {
+        Ok(()) => status(store, check, epoch, &KeyRange::all()).await,
+        Err(_) => Ok(TxnStatus::RolledBack(RollbackCause::Unknown)),
+    };
+    let commit_ts = match status {
+        // A faulty client may have committed the primary key at a timestamp that this lock does not allow.
+        Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts.max(lock.min_commit_ts)),
+        // After a mismatch, the key that this lock names was not prewritten as a primary key, and it is too late for that.
+        Ok(TxnStatus::RolledBack(_)) | Err(Failure::Refused(Refusal::PrimaryMismatch(_))) => None,
+        // A client has finished the transaction at the same time. The next round gets the final status.
+        Ok(_) => return Err(Failure::Busy),
+        Err(failure) => return Err(failure),
+    };
+    let resolve = Resolve {
+        keys,
+        start_ts,
+        commit_ts,
+    };
+    store.change_unlimited(resolve, epoch).await
 }
 
 /// Returns up to `limit` locks in a range that belong to the transactions in `fates`.
@@ -384,7 +422,7 @@ pub(super) async fn destroy_range(
     let was_passed_on = std::mem::replace(&mut context.is_retry_request, true);
     let deadline = tokio::time::Instant::now() + PATIENCE;
     loop {
-        match forward::way(store.shared(), deadline).await {
+        match forward::way(store, deadline).await {
             LeaderLocation::Here => match destroy(store, &request).await {
                 Err(Failure::NotLeader) => {}
                 done => return done.map(|()| pb::UnsafeDestroyRangeResponse::default()),
@@ -403,7 +441,7 @@ pub(super) async fn destroy_range(
             LeaderLocation::Nowhere => return Err(Failure::NotLeader),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
-        if was_passed_on {
+        if was_passed_on || tokio::time::Instant::now() > deadline {
             return Err(Failure::NotLeader);
         }
     }

@@ -30,7 +30,7 @@ pub(super) const REGION_ID: u64 = 1;
 
 /// Maximum length of a key, the same as in TiKV (`storage.max-key-size`). The engine allows longer keys, but each lock repeats the primary
 /// key, and each version repeats its key.
-const MAX_KEY_BYTES: usize = 8 << 10;
+pub(super) const MAX_KEY_BYTES: usize = 8 << 10;
 /// Maximum length of a value. A longer one could be written, but would not fit into a reply.
 pub(super) const MAX_VALUE_BYTES: usize = MAX_REPLY_BYTES - 2 * MAX_KEY_BYTES;
 
@@ -120,6 +120,16 @@ pub(super) fn check_version(api: Api, context: &Context) -> Result<()> {
     Err(Failure::Invalid(format!(
         "the cluster has API version {version}, but the request has version {asked}: {advice}"
     )))
+}
+
+/// Checks that a key is not too long.
+pub(super) fn check_key_length(key: &[u8]) -> Result<()> {
+    match key.len() {
+        ..=MAX_KEY_BYTES => Ok(()),
+        len => Err(Failure::Invalid(format!(
+            "the key is {len} bytes long, the limit is {MAX_KEY_BYTES}, as in TiKV"
+        ))),
+    }
 }
 
 /// Checks that a value is short enough to fit into a reply.
@@ -249,12 +259,7 @@ impl Admission {
     /// Checks that a key has the right kind and length and is in the region.
     fn check_key(&self, key: &Bytes) -> Result<()> {
         self.check_mode(key)?;
-        if key.len() > MAX_KEY_BYTES {
-            let len = key.len();
-            return Err(Failure::Invalid(format!(
-                "the key is {len} bytes long, the limit is {MAX_KEY_BYTES}, as in TiKV"
-            )));
-        }
+        check_key_length(key)?;
         match self.region.contains(&self.api.in_region(key)) {
             true => Ok(()),
             false => Err(self.not_in_region(key)),

@@ -16,8 +16,8 @@
 //! [`ConcurrencyManager`] knows those in progress. So a read is first announced there, and waits for commits that may get a lower
 //! timestamp. Then the node checks again that it leads.
 //!
-//! A change continues after its client has disconnected: the latches are held until the change is applied, or until it is certain that this
-//! will never happen.
+//! Once a change is computed, it continues after its client has disconnected: the latches are held until the change is applied, or until it
+//! is certain that this will never happen. A request that still waits for its latches ends with its client, and frees its memory.
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -26,8 +26,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Column, ConcurrencyManager, Deadlock, Decided, Latches, Refusal, Request, Ticket, Timestamp,
-    decode_key,
+    Column, ConcurrencyManager, Deadlock, Decided, Latches, MvccReader, Refusal, Request, Ticket,
+    Timestamp, decode_key,
 };
 use proto::tikv::errorpb;
 use raft::{Refused, Term};
@@ -37,10 +37,11 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::api::KnownApi;
+use super::forward::LeaderChannel;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
-use super::work::{detached, execute};
+use super::work::{Memory, detached, look, look_limited};
 use crate::base::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
@@ -84,7 +85,7 @@ pub(super) enum Failure {
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
     /// For the time of [`PATIENCE`], the quota for client requests was exhausted, or the log accepted no changes. Or other
-    /// requests use the memory for reads.
+    /// requests use the memory for reads and changes.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.
@@ -93,8 +94,10 @@ pub(super) enum Failure {
     /// The changes are larger than [`MAX_CHANGE_BYTES`]. Contains their size in bytes.
     #[error("the request changes {0} bytes, but a log entry can have at most {max}: write fewer keys at a time", max = MAX_CHANGE_BYTES)]
     TooLarge(usize),
-    /// The result does not fit into a reply.
-    #[error("the result does not fit into a reply of 4 MiB: request fewer pairs at a time")]
+    /// The result does not fit into a reply, or the request reads too much.
+    #[error(
+        "the result does not fit into a reply of 4 MiB, or the request reads more than 256 MiB: request fewer pairs at a time"
+    )]
     ReplyTooLong,
     /// An internal error of this node.
     #[error("{0}")]
@@ -124,10 +127,11 @@ pub(super) struct Store {
     pub(super) api: KnownApi,
     state: Mutex<State>,
     tickets: AtomicU64,
-    /// Size of the values that the running requests have read.
-    pub(super) read_bytes: AtomicUsize,
+    /// Size of the values that the running requests have read, and of their changes.
+    pub(super) used_bytes: Arc<AtomicUsize>,
+    pub(super) to_leader: LeaderChannel,
     /// Held while the safe points change.
-    pub(super) changing_points: tokio::sync::Mutex<()>,
+    pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
 }
 
 #[derive(Default)]
@@ -144,13 +148,23 @@ pub(super) struct State {
     pub(super) waiters: Waiters,
 }
 
-/// A request's latches, released when dropped.
-pub(super) struct Held<'a> {
-    store: &'a Store,
-    pub(super) ticket: Ticket,
+/// The amount of data that a request may read.
+#[derive(Clone, Copy)]
+pub(super) enum Reads {
+    Limited,
+    /// For the requests that garbage collection needs, which must succeed however many versions a key has. Such a request must have few
+    /// keys, each only once, and must not keep the values that it reads.
+    Unlimited,
 }
 
-impl Drop for Held<'_> {
+/// A request's latches and memory, released when dropped.
+pub(super) struct Held {
+    store: Arc<Store>,
+    pub(super) ticket: Ticket,
+    memory: Option<Memory>,
+}
+
+impl Drop for Held {
     fn drop(&mut self) {
         let mut state = self.store.state();
         state.in_flight.done(self.ticket);
@@ -174,8 +188,9 @@ impl Store {
             oracle: LeaderOracle::default(),
             state: Mutex::default(),
             tickets: AtomicU64::new(1),
-            read_bytes: AtomicUsize::new(0),
-            changing_points: tokio::sync::Mutex::default(),
+            used_bytes: Arc::default(),
+            to_leader: LeaderChannel::default(),
+            changing_points: Arc::default(),
         }
     }
 
@@ -273,7 +288,7 @@ impl Store {
     /// # Errors
     /// [`Failure`].
     pub(super) async fn read_at<R: Request>(
-        &self,
+        self: &Arc<Self>,
         mut request: R,
         ts: Timestamp,
         epoch: Epoch,
@@ -297,12 +312,13 @@ impl Store {
             None => self.view(epoch).await?,
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
-        Ok(execute(&request, &*view, &self.read_bytes)?.reply)
+        let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
+        Ok(look_limited(&*view, &self.used_bytes, decide)?.0.reply)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
     /// progress that may get a lower timestamp.
-    async fn announce(&self, request: &mut impl Request) -> Result<(), Failure> {
+    async fn announce(self: &Arc<Self>, request: &mut impl Request) -> Result<(), Failure> {
         let deadline = Instant::now() + PATIENCE;
         loop {
             let announced = request.announce(self.ticket(), &mut self.state().in_flight);
@@ -354,7 +370,7 @@ impl Store {
         }
     }
 
-    /// Executes a request that may change data. The execution completes even if the client cancels the request.
+    /// Executes a request that may change data.
     ///
     /// # Errors
     /// [`Failure`].
@@ -363,22 +379,32 @@ impl Store {
         request: R,
         epoch: Epoch,
     ) -> Result<R::Reply, Failure> {
-        let store = Arc::clone(self);
-        detached(async move {
-            let (held, term, decided) = store.decide(request, epoch).await?;
-            store.finish(held, term, epoch, decided).await
-        })
-        .await
+        let (held, term, decided) = self.decide(request, epoch, Reads::Limited).await?;
+        self.finish(held, term, epoch, decided).await
+    }
+
+    /// Executes a request as [`Self::change`] does, but with [`Reads::Unlimited`].
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub(super) async fn change_unlimited<R: Request>(
+        self: &Arc<Self>,
+        request: R,
+        epoch: Epoch,
+    ) -> Result<R::Reply, Failure> {
+        let (held, term, decided) = self.decide(request, epoch, Reads::Unlimited).await?;
+        self.finish(held, term, epoch, decided).await
     }
 
     /// Latches the keys of a request, and computes its reply and its changes without applying them. Returns the latches, the term in which
     /// the changes are valid, and the reply with the changes.
     pub(super) async fn decide<R: Request>(
-        &self,
+        self: &Arc<Self>,
         mut request: R,
         epoch: Epoch,
-    ) -> Result<(Held<'_>, Term, Result<Decided<R::Reply>, Failure>), Failure> {
-        let held = self.latch(request.keys_to_latch()).await?;
+        reads: Reads,
+    ) -> Result<(Held, Term, Result<Decided<R::Reply>, Failure>), Failure> {
+        let mut held = self.latch(request.keys_to_latch()).await?;
         let lead = match self.presumed_lead() {
             Some(lead) => lead,
             None => self.lead().await?,
@@ -392,15 +418,25 @@ impl Store {
             let points = safe_points(&*view)?;
             points.check(start_ts).map_err(Failure::Refused)?;
         }
-        let decided = execute(&request, &*view, &self.read_bytes);
+        let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
+        let decided = match reads {
+            Reads::Unlimited => look(&*view, decide),
+            Reads::Limited => {
+                look_limited(&*view, &self.used_bytes, decide).and_then(|(decided, memory)| {
+                    // The changes can be much larger than the request, and may wait for the log.
+                    held.memory.insert(memory).add(size(&decided.changes))?;
+                    Ok(decided)
+                })
+            }
+        };
         Ok((held, lead.term, decided))
     }
 
-    /// Applies the changes, releases the latches, and wakes requests that waited for removed locks. If nothing is to be changed, confirms
-    /// the leadership instead.
+    /// Applies the changes, releases the latches, and wakes requests that waited for removed locks, even if the caller is cancelled. If
+    /// nothing is to be changed, confirms the leadership instead.
     pub(super) async fn finish<T>(
         &self,
-        held: Held<'_>,
+        held: Held,
         term: Term,
         epoch: Epoch,
         decided: Result<Decided<T>, Failure>,
@@ -413,15 +449,20 @@ impl Store {
                 return other.map(|decided| decided.reply);
             }
         };
-        let unlocked = unlocked(&decided.changes);
-        self.apply(term, epoch, decided.changes).await?;
-        drop(held);
-        let mut state = self.state();
-        unlocked.iter().for_each(|key| state.waiters.wake(key));
+        let (store, changes) = (Arc::clone(&held.store), decided.changes);
+        detached(async move {
+            let unlocked = unlocked(&changes);
+            store.apply(term, epoch, changes).await?;
+            drop(held);
+            let mut state = store.state();
+            unlocked.iter().for_each(|key| state.waiters.wake(key));
+            Ok(())
+        })
+        .await?;
         Ok(decided.reply)
     }
 
-    pub(super) async fn latch(&self, keys: BTreeSet<Bytes>) -> Result<Held<'_>, Failure> {
+    pub(super) async fn latch(self: &Arc<Self>, keys: BTreeSet<Bytes>) -> Result<Held, Failure> {
         let ticket = self.ticket();
         let (sender, receiver) = oneshot::channel();
         let holds = {
@@ -433,8 +474,9 @@ impl Store {
             holds
         };
         let held = Held {
-            store: self,
+            store: Arc::clone(self),
             ticket,
+            memory: None,
         };
         if !holds && receiver.await.is_err() {
             return Err(Failure::Broken(

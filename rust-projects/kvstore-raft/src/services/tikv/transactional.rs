@@ -1,5 +1,6 @@
 //! Requests of transactions: reads, the two phases of a commit, and pessimistic locks.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -23,6 +24,10 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// Maximum time to wait for a lock, even if the client asks for more. Afterwards the client checks whether the lock's owner is still alive.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that meets the primary's lock reads them all.
+const MAX_SECONDARIES: usize = 10_000;
+const MAX_SECONDARIES_BYTES: usize = 1 << 20;
 
 /// Checks that a request is for this node, and that the region contains `keys`. Returns the epoch of the region.
 pub(super) fn admit<'a>(
@@ -95,19 +100,49 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
 /// Converts the pairs for a reply. Fails if they do not fit into one reply: clients reject larger replies, and would treat a part of the
 /// pairs as the complete result.
 fn bounded(pairs: Vec<Pair>) -> Result<Vec<pb::KvPair>> {
-    let pairs: Vec<_> = pairs.into_iter().map(pair).collect();
-    match pairs.iter().map(prost::Message::encoded_len).sum::<usize>() > MAX_REPLY_BYTES {
-        true => Err(Failure::ReplyTooLong),
-        false => Ok(pairs),
-    }
+    let mut bytes = 0;
+    let checked = pairs.into_iter().map(pair).map(|pair| {
+        bytes += prost::Message::encoded_len(&pair);
+        (bytes <= MAX_REPLY_BYTES)
+            .then_some(pair)
+            .ok_or(Failure::ReplyTooLong)
+    });
+    checked.collect()
 }
 
-/// Checks the total size of the locks. Each lock repeats the primary key, so they may be much larger than the request.
+/// Checks the length of the primary key, and the total size of the locks. Each lock repeats the primary key, so they may be much larger
+/// than the request.
 fn locks_must_fit(keys: usize, primary: &[u8]) -> Result<()> {
+    route::check_key_length(primary)?;
     let bytes = keys.saturating_mul(primary.len());
     match bytes > MAX_CHANGE_BYTES {
         true => Err(Failure::TooLarge(bytes)),
         false => Ok(()),
+    }
+}
+
+/// Checks the secondary keys of an asynchronous commit.
+fn check_secondaries(keys: &[Bytes]) -> Result<()> {
+    let (count, bytes) = (keys.len(), keys.iter().map(Bytes::len).sum::<usize>());
+    if count > MAX_SECONDARIES || bytes > MAX_SECONDARIES_BYTES {
+        return Err(Failure::Invalid(format!(
+            "the async commit has {count} secondary keys with {bytes} bytes, the limits are {MAX_SECONDARIES} keys and {MAX_SECONDARIES_BYTES} bytes: commit this transaction without async commit"
+        )));
+    }
+    keys.iter().try_for_each(|key| route::check_key_length(key))
+}
+
+/// Checks that a prewrite has each key only once. Other requests may repeat a key: tikv-client passes on the keys of the application.
+fn check_distinct(mutations: &[Mutation]) -> Result<()> {
+    let mut seen = HashSet::with_capacity(mutations.len());
+    match mutations
+        .iter()
+        .find(|mutation| !seen.insert(&mutation.key))
+    {
+        None => Ok(()),
+        Some(Mutation { key, .. }) => Err(Failure::Invalid(format!(
+            "the prewrite has the key {key:?} more than once: send one mutation for each key"
+        ))),
     }
 }
 
@@ -140,14 +175,18 @@ pub(super) async fn prewrite(
         mutation.holds_pessimistic_lock = *action == PessimisticAction::DoPessimisticCheck as i32;
     }
     locks_must_fit(mutations.len(), &request.primary_lock)?;
+    check_distinct(&mutations)?;
     let max_read_ts = Timestamp::ZERO;
     let (one_phase, asynchronous) = (request.try_one_pc, request.use_async_commit);
     let mode = match (one_phase, asynchronous) {
         (true, _) => Mode::OnePhase { max_read_ts },
-        (false, true) => Mode::Async {
-            secondaries: request.secondaries,
-            max_read_ts,
-        },
+        (false, true) => {
+            check_secondaries(&request.secondaries)?;
+            Mode::Async {
+                secondaries: request.secondaries,
+                max_read_ts,
+            }
+        }
         (false, false) => Mode::TwoPhases,
     };
     let prewrite = Prewrite {

@@ -27,7 +27,7 @@ const RENEWAL: Duration = Duration::from_millis(500);
 const RETRY: Duration = Duration::from_millis(20);
 /// Pause between two pages of keys, so that garbage collection hardly slows down the clients.
 const BREATH: Duration = Duration::from_millis(5);
-/// Maximum number of keys that are examined at once, and removed with one entry of the log.
+/// Maximum number of keys that are examined at once.
 const PAGE: usize = 256;
 
 /// Sets or reads the cluster's API version as soon as this node leads.
@@ -62,10 +62,11 @@ pub(super) async fn run_gc(store: Arc<Store>) {
     {
         sleep(PAUSE).await;
         // If a round fails, for example because leadership was lost, the next round removes what is left.
-        if let Err(failure) = round(&store, &mut collected, expires).await
-            && let Failure::Broken(why) = failure
-        {
-            tracing::warn!(%why, "garbage collection failed");
+        match round(&store, &mut collected, expires).await {
+            Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}
+            Err(why) => {
+                tracing::warn!(%why, "garbage collection failed, and is repeated in a few seconds")
+            }
         }
     }
 }
@@ -79,15 +80,17 @@ async fn round(
     if standing.leader != Some(store.node()) {
         return Ok(());
     }
+    // A failure to remove one kind of data must not stop the removal of the other kind.
+    let expired = match expires {
+        true => expire(store).await,
+        false => Ok(()),
+    };
     let safe_point = store.safe_points().await?.safe_point();
     if *collected != (standing.term, safe_point) {
         collect(store, safe_point).await?;
         *collected = (standing.term, safe_point);
     }
-    match expires {
-        true => expire(store).await,
-        false => Ok(()),
-    }
+    expired
 }
 
 /// Removes the versions below the safe point that no transaction can read.
@@ -102,7 +105,10 @@ async fn collect(store: &Arc<Store>, safe_point: Timestamp) -> Result<(), Failur
         };
         if !found.keys.is_empty() {
             let keys = found.keys;
-            store.change(Collect { keys, safe_point }, epoch).await?;
+            let request = Collect { keys, safe_point };
+            while store.change_unlimited(request.clone(), epoch).await? == Collect::MAX_VERSIONS {
+                sleep(BREATH).await;
+            }
         }
         rest = found.rest;
         sleep(BREATH).await;
@@ -122,7 +128,9 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
         };
         if !page.keys.is_empty() {
             let keys = page.keys;
-            store.change(values::Expire { keys, now_ms }, epoch).await?;
+            store
+                .change_unlimited(values::Expire { keys, now_ms }, epoch)
+                .await?;
         }
         match page.last {
             None => return Ok(()),
@@ -135,8 +143,11 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use percolator::{Column, Commit, Intent, Mode, Mutation};
-    use storage::{Direction, Reader};
+    use percolator::{
+        Column, Commit, Intent, Lock, LockKind, Mode, Mutation, Write, WriteKind, lock_key,
+        write_key,
+    };
+    use storage::{Batch, Direction, Engine, Reader};
 
     use super::*;
     use crate::services::tikv::fake::{World, prewrite};
@@ -236,6 +247,108 @@ mod tests {
         );
         assert!(columns.lock(&second).unwrap().is_none());
         assert_eq!(columns.records(&first, Timestamp::MAX).count(), 0);
+    }
+
+    /// Stores `batch`, and collects all garbage in it.
+    async fn collect_all(batch: &Batch) -> World {
+        let world = World::new();
+        world.node.engine.write(batch).unwrap();
+        collect(&world.store, world.timestamp().await)
+            .await
+            .unwrap();
+        world
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_removes_more_versions_than_fit_into_a_log_entry() {
+        let (key, mut batch) = ([b'k'; 8192], Batch::new());
+        for ts in (1..6000).map(Timestamp) {
+            let put = Write::new(WriteKind::Put, ts, Some("v".into()));
+            batch.put(write_key(&key, ts.next()), put.encode());
+        }
+        let delete = Write::new(WriteKind::Delete, Timestamp(7000), None);
+        batch.put(write_key(&key, Timestamp(7001)), delete.encode());
+        let world = collect_all(&batch).await;
+        // If the deletion were removed before the older values, one of them would stay.
+        assert_eq!(count(&world, &Column::Write.range(&KeyRange::all())), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_resolves_the_locks_of_faulty_clients() {
+        let lock = |start_ts, primary: &str| {
+            Lock::new(
+                LockKind::Lock,
+                Timestamp(start_ts),
+                primary.to_owned().into(),
+                0,
+            )
+        };
+        let (kind, min_commit_ts) = (LockKind::Pessimistic, Timestamp(99));
+        let secondaries = Some(vec!["repeats".into(); 10_000]);
+        let mut batch = Batch::new();
+        let commit = Write::new(WriteKind::Lock, Timestamp(1), None);
+        batch.put(write_key(b"committed", Timestamp(2)), commit.encode());
+        for (key, lock) in [
+            (
+                "late",
+                Lock {
+                    min_commit_ts,
+                    ..lock(1, "committed")
+                },
+            ),
+            ("cycle 1", lock(3, "cycle 2")),
+            ("cycle 2", lock(3, "cycle 1")),
+            (
+                "moved 1",
+                Lock {
+                    kind,
+                    ..lock(4, "moved 2")
+                },
+            ),
+            (
+                "moved 2",
+                Lock {
+                    kind,
+                    ..lock(4, "moved 3")
+                },
+            ),
+            ("long primary", lock(5, &"p".repeat(70_000))),
+            (
+                "endless",
+                Lock {
+                    ttl_ms: u64::MAX,
+                    ..lock(6, "endless")
+                },
+            ),
+            (
+                "repeats",
+                Lock {
+                    secondaries,
+                    min_commit_ts,
+                    ..lock(7, "repeats")
+                },
+            ),
+        ] {
+            batch.put(lock_key(key.as_bytes()), lock.encode());
+        }
+        let world = collect_all(&batch).await;
+        assert_eq!(count(&world, &Column::Lock.range(&KeyRange::all())), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn expired_values_are_removed_while_memory_is_short() {
+        let world = World::new();
+        let write = values::Write {
+            changes: vec![("large".into(), Some(vec![0; 2 << 20].into()))],
+            expires_at_ms: Some(1),
+        };
+        world.store.change(write, world.epoch()).await.unwrap();
+        world
+            .store
+            .used_bytes
+            .store(256 << 20, std::sync::atomic::Ordering::Relaxed);
+        expire(&world.store).await.unwrap();
+        assert_eq!(count(&world, &values::column(&KeyRange::all())), 0);
     }
 
     #[tokio::test(flavor = "multi_thread")]

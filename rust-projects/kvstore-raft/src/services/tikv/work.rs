@@ -1,10 +1,10 @@
 //! Functions that complete a request after its client has disconnected, that keep long reads from blocking other tasks, and that
-//! limit the memory of reads.
+//! limit the memory of requests.
 
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
-use percolator::{Decided, MvccReader, Request};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -15,10 +15,14 @@ use super::store::Failure;
 const GLANCE: usize = 256;
 /// A value counts as one more record for each time that it has this number of bytes.
 const RECORD_BYTES: usize = 64 << 10;
-/// Maximum size of the values that the running requests of transactions have read. A request may keep all of them in memory.
-const MAX_READ_BYTES: usize = 256 << 20;
-/// A request may always read this number of bytes, however much the other requests have read.
-const MIN_READ_BYTES: usize = 1 << 20;
+/// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
+const MAX_BYTES: usize = 256 << 20;
+/// A request may always use this number of bytes, however much the other requests use.
+const MIN_BYTES: usize = 1 << 20;
+/// Each record counts as at least this number of bytes, so that the limit on bytes also limits the time of a request.
+const MIN_RECORD_BYTES: usize = 32;
+/// Only the part of a key beyond this length counts as read. So a scan can pass millions of deleted keys of an ordinary length.
+const SHORT_KEY_BYTES: usize = 256;
 
 /// Runs a request to completion, even if the caller is cancelled.
 pub(super) async fn detached<T: Send + 'static>(
@@ -48,37 +52,67 @@ pub(super) fn look<T, E>(
     let records = AtomicUsize::new(0);
     let may_read = |bytes| add(&records, 1 + bytes / RECORD_BYTES) <= GLANCE;
     let done = work(&LimitedReader { view, may_read });
-    match records.into_inner() > GLANCE {
-        true => run_blocking(|| work(view)),
-        false => done,
+    if records.into_inner() <= GLANCE {
+        return done;
+    }
+    drop(done);
+    run_blocking(|| work(view))
+}
+
+/// The part of the memory for all requests that one request uses. Dropping it returns the memory.
+pub(super) struct Memory {
+    all_bytes: Arc<AtomicUsize>,
+    own_bytes: AtomicUsize,
+}
+
+impl Memory {
+    /// Counts `bytes` more.
+    ///
+    /// # Errors
+    /// [`Failure::ReplyTooLong`] if the request uses too much, [`Failure::Busy`] if all requests together do.
+    pub(super) fn add(&self, bytes: usize) -> Result<(), Failure> {
+        let (own, all) = (add(&self.own_bytes, bytes), add(&self.all_bytes, bytes));
+        if own > MAX_BYTES {
+            Err(Failure::ReplyTooLong)
+        } else if own > MIN_BYTES && all > MAX_BYTES {
+            Err(Failure::Busy)
+        } else {
+            Ok(())
+        }
     }
 }
 
-/// Computes the reply and the changes of a request. `all_bytes` counts the bytes that the running requests have read.
+impl Drop for Memory {
+    fn drop(&mut self) {
+        let own_bytes = *self.own_bytes.get_mut();
+        self.all_bytes.fetch_sub(own_bytes, Ordering::Relaxed);
+    }
+}
+
+/// Runs `work` as [`look`] does, and limits the bytes that it reads. `all_bytes` counts the memory of all running requests.
 ///
 /// # Errors
-/// [`Failure::ReplyTooLong`] if the request reads too much, [`Failure::Busy`] if all requests together do; errors of the request.
-pub(super) fn execute<R: Request>(
-    request: &R,
+/// Errors of [`Memory::add`] and of `work`.
+pub(super) fn look_limited<T>(
     view: &dyn Reader,
-    all_bytes: &AtomicUsize,
-) -> Result<Decided<R::Reply>, Failure> {
+    all_bytes: &Arc<AtomicUsize>,
+    work: impl Fn(&dyn Reader) -> Result<T, Failure>,
+) -> Result<(T, Memory), Failure> {
     look(view, |view| {
-        let (own_bytes, is_refused) = (AtomicUsize::new(0), AtomicBool::new(false));
-        let may_read = |bytes| {
-            let (own, all) = (add(&own_bytes, bytes), add(all_bytes, bytes));
-            let fits = own <= MIN_READ_BYTES || all <= MAX_READ_BYTES;
-            is_refused.fetch_or(!fits, Ordering::Relaxed);
-            fits
+        let memory = Memory {
+            all_bytes: Arc::clone(all_bytes),
+            own_bytes: AtomicUsize::new(0),
         };
-        let decided = request.decide(MvccReader::new(&LimitedReader { view, may_read }));
-        let own_bytes = own_bytes.into_inner();
-        all_bytes.fetch_sub(own_bytes, Ordering::Relaxed);
-        match is_refused.into_inner() {
-            true if own_bytes > MAX_READ_BYTES => Err(Failure::ReplyTooLong),
-            true => Err(Failure::Busy),
-            false => Ok(decided?),
-        }
+        let refusal = OnceLock::new();
+        let may_read = |bytes: usize| {
+            let added = memory.add(bytes.max(MIN_RECORD_BYTES));
+            added.map_err(|why| refusal.get_or_init(|| why)).is_ok()
+        };
+        let done = work(&LimitedReader { view, may_read });
+        refusal
+            .into_inner()
+            .map_or(done, Err)
+            .map(|done| (done, memory))
     })
 }
 
@@ -87,7 +121,7 @@ fn add(counter: &AtomicUsize, more: usize) -> usize {
     counter.fetch_add(more, Ordering::Relaxed) + more
 }
 
-/// A reader that calls `may_read` with the length of each value, and fails if the result is false.
+/// A reader that calls `may_read` with the length of each value and of each long key, and fails if the result is false.
 struct LimitedReader<'a, F> {
     view: &'a dyn Reader,
     may_read: F,
@@ -114,14 +148,18 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let (entries, may_read) = (self.view.scan(range, direction), &self.may_read);
+        let bytes =
+            |(key, value): &(Bytes, Bytes)| key.len().saturating_sub(SHORT_KEY_BYTES) + value.len();
         Box::new(
-            entries.map(|entry| entry.and_then(|entry| allowed(may_read(entry.1.len()), entry))),
+            entries
+                .map(move |entry| entry.and_then(|entry| allowed(may_read(bytes(&entry)), entry))),
         )
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
         let (keys, may_read) = (self.view.scan_keys(range, direction), &self.may_read);
-        Box::new(keys.map(|key| allowed(may_read(0), key?)))
+        let bytes = |key: &Bytes| key.len().saturating_sub(SHORT_KEY_BYTES);
+        Box::new(keys.map(move |key| key.and_then(|key| allowed(may_read(bytes(&key)), key))))
     }
 
     fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {

@@ -10,6 +10,8 @@ use proto::tikv::kvrpcpb::{ApiVersion, Context};
 use proto::tikv::metapb::{Peer, RegionEpoch};
 use replica::{Epoch, Region};
 
+mod limits;
+
 use super::*;
 use crate::node::cluster_state::TikvClock;
 use crate::services::tikv::fake::World;

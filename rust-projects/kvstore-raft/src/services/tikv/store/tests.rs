@@ -236,7 +236,37 @@ async fn memory_for_the_values_that_requests_read_is_limited() {
     assert!(matches!(read(600).await, Err(Failure::ReplyTooLong)));
     assert_eq!(read(500).await.unwrap(), 500);
     // Other requests use nearly all of the memory.
-    store.read_bytes.store(256 << 20, Ordering::Relaxed);
+    store.used_bytes.store(256 << 20, Ordering::Relaxed);
     assert!(matches!(read(4).await, Err(Failure::Busy)));
     assert_eq!(read(1).await.unwrap(), 1);
+}
+
+#[tokio::test]
+async fn changes_count_as_memory_until_they_are_applied() {
+    let world = World::new();
+    let (store, epoch) = (&world.store, world.epoch());
+    let (value, start) = (
+        Intent::Put(vec![0; 2 << 20].into()),
+        world.timestamp().await,
+    );
+    let put = fake::prewrite(key(), value, start, Mode::TwoPhases);
+    let decided = store.decide(put.clone(), epoch, Reads::Limited).await;
+    assert!(store.used_bytes.load(Ordering::Relaxed) > 2 << 20);
+    drop(decided);
+    assert_eq!(store.used_bytes.swap(256 << 20, Ordering::Relaxed), 0);
+    assert!(matches!(store.change(put, epoch).await, Err(Failure::Busy)));
+}
+
+#[tokio::test]
+async fn cancelled_write_leaves_the_queue_for_its_latches() {
+    let world = World::new();
+    let start = world.timestamp().await;
+    let held = world.store.latch([key()].into()).await.unwrap();
+    let mut write = Box::pin(world.prewrite(start));
+    while world.store.state().behind.is_empty() {
+        assert!(poll_fn(|context| Poll::Ready(write.as_mut().poll(context).is_pending())).await);
+        tokio::task::yield_now().await;
+    }
+    drop((write, held));
+    assert!(world.store.state().latches.is_idle());
 }

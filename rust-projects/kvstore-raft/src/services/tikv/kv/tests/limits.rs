@@ -1,0 +1,157 @@
+//! Tests that a small request cannot take much memory, disk space or time.
+
+use tonic::Code;
+
+use super::*;
+use crate::services::tikv::{resolving, transactional};
+
+async fn world() -> World {
+    let world = World::new();
+    world.set_region(region('x', 1));
+    world.store.api.learn(&world.store).await.unwrap();
+    world
+}
+
+/// Returns the asynchronous prewrite of the primary key `d`.
+async fn prewrite(world: &World, secondaries: Vec<Bytes>) -> pb::PrewriteRequest {
+    pb::PrewriteRequest {
+        context: context(1),
+        mutations: mutation(&key('x', "d")),
+        primary_lock: key('x', "d"),
+        start_version: world.timestamp().await.0,
+        lock_ttl: 1 << 30,
+        use_async_commit: true,
+        secondaries,
+        ..Default::default()
+    }
+}
+
+#[tokio::test]
+async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
+    let world = world().await;
+    let (short, long) = (key('x', "d2"), Bytes::from(vec![b'x'; 8193]));
+    let mut repeated = prewrite(&world, vec![]).await;
+    repeated.mutations.extend(repeated.mutations.clone());
+    let mut long_primary = prewrite(&world, vec![]).await;
+    long_primary.primary_lock = long.clone();
+    for (request, text) in [
+        (repeated, "more than once"),
+        (long_primary, "8193 bytes long"),
+        (
+            prewrite(&world, vec![long.clone()]).await,
+            "8193 bytes long",
+        ),
+        (
+            prewrite(&world, vec![short; 10_001]).await,
+            "without async commit",
+        ),
+        (
+            prewrite(&world, vec![long.slice(1..); 129]).await,
+            "without async commit",
+        ),
+    ] {
+        let refused = transactional::prewrite(&world.store, request).await;
+        assert!(
+            matches!(&refused, Err(Failure::Invalid(why)) if why.contains(text)),
+            "{refused:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn only_the_status_of_a_transaction_lists_its_secondaries() {
+    let world = world().await;
+    let request = prewrite(&world, vec![key('x', "d2"); 10_000]).await;
+    let lock_ts = request.start_version;
+    transactional::prewrite(&world.store, request)
+        .await
+        .unwrap();
+    let get = pb::BatchGetRequest {
+        context: context(1),
+        keys: vec![key('x', "d")],
+        version: u64::MAX,
+    };
+    let mut found = transactional::batch_get(&world.store, get).await.unwrap();
+    let lock = found.pairs.remove(0).error.unwrap().locked.unwrap();
+    assert!(lock.use_async_commit && lock.secondaries.is_empty());
+    let check = pb::CheckTxnStatusRequest {
+        context: context(1),
+        primary_key: key('x', "d"),
+        lock_ts,
+        ..Default::default()
+    };
+    let status = resolving::check_status(&world.store, check).await.unwrap();
+    assert_eq!(status.lock_info.unwrap().secondaries.len(), 10_000);
+}
+
+#[tokio::test]
+async fn resolving_keys_for_several_transactions_is_refused() {
+    let world = world().await;
+    let info = |txn| pb::TxnInfo {
+        txn,
+        ..Default::default()
+    };
+    let request = pb::ResolveLockRequest {
+        context: context(1),
+        keys: vec![key('x', "d")],
+        txn_infos: vec![info(1), info(2)],
+        ..Default::default()
+    };
+    let refused = resolving::resolve(&world.store, request).await;
+    assert!(matches!(refused, Err(Failure::Invalid(_))), "{refused:?}");
+}
+
+#[tokio::test]
+async fn list_of_locks_must_fit_into_a_reply() {
+    let world = world().await;
+    let mut request = prewrite(&world, vec![]).await;
+    request.primary_lock = vec![b'x'; 8192].into();
+    let keys = (0..600).map(|i| key('x', &format!("d{i}")));
+    request.mutations = keys.flat_map(|key| mutation(&key)).collect();
+    transactional::prewrite(&world.store, request)
+        .await
+        .unwrap();
+    let scan = Request::new(pb::ScanLockRequest {
+        context: context(1),
+        start_key: key('x', "d"),
+        max_version: u64::MAX,
+        ..Default::default()
+    });
+    let refused = service(&world).await.kv_scan_lock(scan).await.map(drop);
+    assert_eq!(refused.unwrap_err().code(), Code::OutOfRange);
+}
+
+#[tokio::test]
+async fn raw_requests_have_a_limit_on_the_values_that_they_read() {
+    let world = world().await;
+    world.set_region(region('r', 1));
+    let put = pb::RawPutRequest {
+        context: context(1),
+        key: key('r', "d"),
+        value: vec![0; 1 << 20].into(),
+        ..Default::default()
+    };
+    raw::put(&world.store, put).await.unwrap();
+    let range = pb::KeyRange {
+        start_key: key('r', "c"),
+        end_key: key('r', "e"),
+    };
+    let scan = |times| pb::RawBatchScanRequest {
+        context: context(1),
+        ranges: vec![range.clone(); times],
+        each_limit: 1,
+        key_only: true,
+        ..Default::default()
+    };
+    assert!(raw::batch_scan(&world.store, scan(200)).await.is_ok());
+    let refused = raw::batch_scan(&world.store, scan(300)).await.map(drop);
+    assert!(matches!(refused, Err(Failure::ReplyTooLong)), "{refused:?}");
+}
+
+#[test]
+fn long_bounds_of_a_range_are_shortened() {
+    let bytes = |len| Bytes::from(vec![b'x'; len]);
+    let range = crate::services::tikv::convert::range(bytes(1), bytes(1 << 20));
+    assert!(range.contains(&bytes(8192)));
+    assert_eq!(range.end, std::ops::Bound::Excluded(bytes(8193)));
+}
