@@ -1,6 +1,6 @@
 //! Commands that work on keys of any type, and commands that use no data.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use storage::Batch;
@@ -48,12 +48,14 @@ pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Out
 
 /// Counts the keys that exist. Reads a repeated key only once, because a short request could otherwise read gigabytes.
 fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Head>>) -> Outcome {
-    let (mut found, mut count) = (BTreeSet::new(), 0);
+    let (mut known, mut count) = (BTreeMap::new(), 0);
     for key in keys {
-        if found.contains(key) || read(key)?.is_some() {
-            found.insert(key);
-            count += 1;
-        }
+        let exists = match known.get(key) {
+            Some(&exists) => exists,
+            None => read(key)?.is_some(),
+        };
+        known.insert(key, exists);
+        count += i64::from(exists);
     }
     Ok(Reply::Integer(count))
 }

@@ -1,5 +1,6 @@
 //! Commands that read and write strings.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -130,8 +131,17 @@ fn remove_if(
 /// `MGET key ...`: returns the values of several keys.
 pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
     let mut items = Items::new(context, "the reply", "ask for fewer keys at a time");
+    // An expired value does not count towards the limit on the reply, so read it only once.
+    let mut missing = BTreeSet::new();
     for key in &args[1..] {
-        items.push(value_reply(context, key, context.use_key(key)?)?)?;
+        let head = match missing.contains(key) {
+            true => None,
+            false => context.use_key(key)?,
+        };
+        if head.is_none() {
+            missing.insert(key);
+        }
+        items.push(value_reply(context, key, head)?)?;
     }
     Ok(items.into_reply())
 }
@@ -146,7 +156,7 @@ pub(crate) fn mset(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> 
 /// `MSETNX key value ...`: sets all keys, or none if one of them exists.
 pub(crate) fn msetnx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
     let pairs = pairs(&args[1..], context, "msetnx")?;
-    for [key, _] in pairs {
+    for key in pairs.iter().map(|[key, _]| key).collect::<BTreeSet<_>>() {
         if context.has(key)? {
             return Ok(Reply::Integer(0));
         }

@@ -91,6 +91,20 @@ fn plain_set_and_dbsize_read_no_records() {
 }
 
 #[test]
+fn repeated_expired_key_is_read_once() {
+    let mut store = Store::new();
+    store.run(&["SET", "k", "value", "PX", "1"]);
+    store.now_ms += 2;
+    for (once, repeated) in [
+        ("EXISTS k", "EXISTS k k k"),
+        ("MGET k", "MGET k k k"),
+        ("MSETNX k 1", "MSETNX k 1 k 1 k 1"),
+    ] {
+        assert_eq!(cost(&store, once).0, cost(&store, repeated).0, "{once}");
+    }
+}
+
+#[test]
 fn repeated_key_in_one_command_is_read_once() {
     let store = with_large_value(Version::LATEST);
     for name in ["EXISTS", "TOUCH"] {
