@@ -47,6 +47,8 @@ pub(crate) enum Failure {
     NoBackup { file: PathBuf, why: String },
     #[error("{} exists: choose another name, or move it away", .0.display())]
     Exists(PathBuf),
+    #[error("another backup is writing {}: wait for it, or choose another name", .0.display())]
+    BackupRuns(PathBuf),
     #[error("the backup was interrupted ({0}) and its file removed; try again")]
     BrokenOff(String),
     #[error("{0}; use `--raw` to see the bytes")]

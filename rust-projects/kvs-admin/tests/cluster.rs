@@ -189,6 +189,11 @@ fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
     assert_eq!(place.ask(2, &["SET", "kept", "yes"]), Reply::OK);
     place.status(3);
     let file = place.path("monday.backup");
+    let running = std::fs::File::create(format!("{file}.partial")).unwrap();
+    running.lock().unwrap();
+    let output = place.cluster(3, &["backup", &file]);
+    assert!(stderr(&output).contains("another backup"), "{output:?}");
+    running.unlock().unwrap();
     assert_code(&place.cluster(3, &["backup", &file]), 0);
     let output = place.cluster(3, &["backup", &file]);
     assert_code(&output, 1);

@@ -6,7 +6,7 @@
 //!   snapshot, as in docs/format-snapshot.md
 //! ```
 
-use std::fs::{self, File};
+use std::fs::{self, File, TryLockError};
 use std::io::{BufRead, BufReader, Read, Write};
 use std::path::Path;
 
@@ -55,12 +55,29 @@ pub(crate) async fn backup(operator: &Operator, file: &Path) -> Result<Kept, Fai
     if fs::exists(file).map_err(Failure::io("access", file))? {
         return Err(Failure::Exists(file.to_owned()));
     }
-    let (head, bytes) = write(operator, &partial).await.inspect_err(|_| {
-        // Remove only a file created by this call.
+    let locked = create_locked(&partial)?;
+    let written = write(operator, &locked, &partial).await;
+    let (head, bytes) = written.inspect_err(|_| {
+        // The original error is more important.
         let _ = fs::remove_file(&partial);
     })?;
     publish(&partial, file)?;
     Ok(kept(file, bytes, &head, ""))
+}
+
+/// Creates and locks the file `partial`. Replaces the file of an interrupted backup, but not that of a running one.
+fn create_locked(partial: &Path) -> Result<File, Failure> {
+    let lock = |file: File| match file.try_lock() {
+        Err(TryLockError::WouldBlock) => Err(Failure::BackupRuns(partial.to_owned())),
+        // Some network file systems have no locks.
+        _ => Ok(file),
+    };
+    // Do not reuse the old file: other users may have access to it.
+    if let Ok(old) = File::open(partial) {
+        let _old = lock(old)?;
+        fs::remove_file(partial).map_err(Failure::io("remove", partial))?;
+    }
+    lock(create_private(partial)?)
 }
 
 fn kept(to: &Path, bytes: u64, head: &Head, then: &str) -> Kept {
@@ -73,15 +90,16 @@ fn kept(to: &Path, bytes: u64, head: &Head, then: &str) -> Kept {
     }
 }
 
-/// Writes the backup to `partial`. Returns the first line, and the number of bytes after it.
-async fn write(operator: &Operator, partial: &Path) -> Result<(Head, u64), Failure> {
+/// Writes the backup to `file`, whose path is `partial`. Returns the first line, and the number of bytes after it.
+async fn write(
+    operator: &Operator,
+    mut file: &File,
+    partial: &Path,
+) -> Result<(Head, u64), Failure> {
     use pb::backup_part::Part;
     let (head, mut stream) = operator.backup().await?;
     let head = Head::from(&head);
     let line = serde_json::to_string(&head).expect("numbers and text can be written as JSON");
-    // Other users may have access to a file that an interrupted backup has left.
-    let _ = fs::remove_file(partial);
-    let mut file = create_private(partial)?;
     let mut progress = Line::new("backup:");
     let (mut bytes, mut check) = (0, SnapshotCheck::default());
     let written = writeln!(file, "{line}");
