@@ -257,13 +257,29 @@ fn new_cluster_needs_a_long_token() {
     let place = place(2, 2);
     let file = place.path().join("short");
     private_file(&file, &"x".repeat(31));
-    let peer = format!("--peer=2={}", place.peer_addr(2));
-    for option in [peer, format!("--token-file={}", file.display())] {
-        let (code, said) = place.refusal(&[option]);
-        assert_eq!(code, MISUSE, "{said}");
-        assert!(said.contains("openssl rand"), "{said}");
-        assert!(!place.data_dir(1).exists());
-    }
+    let (code, said) = place.refusal(&[format!("--token-file={}", file.display())]);
+    assert_eq!(code, MISUSE, "{said}");
+    assert!(said.contains("openssl rand"), "{said}");
+    assert!(!place.data_dir(1).exists());
+}
+
+#[test]
+fn initial_members_use_the_token_in_the_home_directory() {
+    let place = place(2, 2);
+    let _nodes = [(1, 2), (2, 1)].map(|(id, other)| {
+        let addr = format!("127.0.0.1:{}", place.port(id));
+        let mut command = place.command(id, [addr, place.peer_addr(id)]);
+        command.arg(format!("--peer={other}={}", place.peer_addr(other)));
+        command.env("HOME", place.path());
+        Process::start(command).unwrap()
+    });
+    assert_eq!(place.ask(2, &["SET", "a", "1"]), Reply::OK);
+    let [of_user, of_node] = [place.path().join(".keyproof-token"), place.token_file(2)];
+    assert_eq!(fs::read(&of_user).unwrap(), fs::read(of_node).unwrap());
+    assert_eq!(
+        fs::metadata(of_user).unwrap().permissions().mode() & 0o77,
+        0
+    );
 }
 
 #[test]

@@ -65,8 +65,8 @@ pub struct Config {
     /// Allow a --metrics-addr that other machines can reach; metrics have no password
     #[arg(long, requires = "metrics_addr", alias = "metrics-for-anybody")]
     pub metrics_public: bool,
-    /// File with the cluster's token in its first line: at least 32 random characters. Needed at the first start with --peer or --join
-    /// [default: the file TOKEN in the data directory]
+    /// File with the cluster's token in its first line: at least 32 random characters. Needed to join a cluster, and to create one with certificates
+    /// [default: TOKEN in the data directory; for a new cluster, ~/.keyproof-token]
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
     /// TiKV API version of a new cluster; cannot be changed later

@@ -25,8 +25,7 @@ Examples:
 
 const RUN_HELP: &str = "\
 Examples:
-  (umask 077; openssl rand -hex 24 > token)
-  kvs-node run --id 1 --data-dir /var/lib/node-1 --token-file token --peer 2=127.0.0.1:2380 --peer 3=127.0.0.1:2381
+  kvs-node run --id 1 --data-dir /var/lib/node-1 --peer 2=127.0.0.1:2380 --peer 3=127.0.0.1:2381
   kvs-node run --id 4 --data-dir /var/lib/node-4 --addr 127.0.0.1:4003 --peer-addr 127.0.0.1:2382 \\
     --join 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
   kvs-node run --id 1 --data-dir /var/lib/node-1 --metrics-addr 127.0.0.1:9400    then: curl 127.0.0.1:9400/metrics
@@ -56,9 +55,9 @@ enum Verb {
     Dev(Dev),
     /// Run one node
     ///
-    /// A new cluster starts once all its initial members run, each with the same --token-file and with --peer for every other initial member.
-    /// Use --join to add a node to an existing cluster, then `kvs-admin cluster promote` to give it a vote. At later starts a node needs only
-    /// --id, --data-dir and its addresses.
+    /// A new cluster starts once all its initial members run, each with --peer for every other initial member. Use --join to add a node to
+    /// an existing cluster, then `kvs-admin cluster promote` to give it a vote. At later starts a node needs only --id, --data-dir and its
+    /// addresses.
     #[command(after_help = RUN_HELP)]
     Run(Box<RunArguments>),
 }

@@ -1,6 +1,6 @@
 //! Creation of a cluster: its initial members, the founders, find each other before any of them votes.
 //!
-//! The operator gives all founders the same token, so no other program can act as one of them. Each founder has drawn a random number, its
+//! All founders have the same token, so no other program can act as one of them. Each founder has drawn a random number, its
 //! incarnation, and sends it to the other founders. The cluster's id is the XOR of all incarnations, so all founders compute it without a leader.
 //!
 //! # What it guarantees

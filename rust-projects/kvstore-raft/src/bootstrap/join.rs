@@ -1,5 +1,6 @@
 //! Makes a node a member of a cluster: the node creates a new cluster, joins an existing one, or belongs to one already.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use proto::admin as pb;
@@ -21,6 +22,8 @@ const JOIN_PATIENCE: Duration = Duration::from_secs(30);
 /// Maximum time by which the option `--join` delays the restart of a member.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
+/// Name of the file with the default token, in the user's home directory.
+const USER_TOKEN_FILE: &str = ".keyproof-token";
 
 /// Creates a new cluster with the other initial members, joins an existing one, or finds the cluster in the data directory. Stores the identity and
 /// returns it with the cluster's token.
@@ -61,8 +64,13 @@ pub(crate) async fn bootstrap_or_join(
             let token = match given {
                 Some(token) => token,
                 None if config.peers.is_empty() => new_token()?,
-                None => return Err(BootstrapError::NewTokenNeeded),
+                // Without certificates, all nodes run on this machine.
+                None => match std::env::home_dir().filter(|_| !credentials.are_there()) {
+                    Some(home) => user_token(&home)?,
+                    None => return Err(BootstrapError::NewTokenNeeded),
+                },
             };
+            authenticator.set_token(token.clone(), None);
             let founding = Bootstrap {
                 identity,
                 peers: config.peers(),
@@ -85,6 +93,21 @@ pub(crate) async fn bootstrap_or_join(
         tracing::info!(cluster = identity.cluster_text(), "joined the cluster");
     }
     Ok((identity, token))
+}
+
+/// Returns the token that all nodes of a user share by default. Creates it in the user's directory `home` if it is missing.
+fn user_token(home: &Path) -> Result<Token, BootstrapError> {
+    let path = home.join(USER_TOKEN_FILE);
+    if !path.exists() {
+        let temporary = path.with_extension(std::process::id().to_string());
+        let text = format!("{}\n", new_token()?.as_str());
+        secrets::write_new(&temporary, text.as_bytes())
+            .map_err(|_| BootstrapError::NewTokenNeeded)?;
+        // A link never replaces a file. So if several nodes start together, all read the token of the first one.
+        let _ = std::fs::hard_link(&temporary, &path);
+        let _ = std::fs::remove_file(&temporary);
+    }
+    Ok(Token::read(&path)?)
 }
 
 /// Checks that `--join` names the cluster to which the data directory already belongs. If the node at that address does not answer, only

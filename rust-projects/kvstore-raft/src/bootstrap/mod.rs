@@ -19,9 +19,9 @@ pub enum BootstrapError {
         "--join needs --token-file: pass the file TOKEN from a member's data directory, or a copy of that file"
     )]
     TokenNeeded,
-    /// An initial member of a new cluster has `--peer`, but not `--token-file`.
+    /// An initial member of a new cluster has no `--token-file`, and cannot use the token in the user's home directory.
     #[error(
-        "a new cluster with several nodes needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`"
+        "the new cluster needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`"
     )]
     NewTokenNeeded,
     /// The token of `--token-file` is new to the cluster, and too short.
