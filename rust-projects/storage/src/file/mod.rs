@@ -65,6 +65,11 @@ pub trait File: Send + Sync + fmt::Debug {
     /// I/O errors; [`crate::Error::DiskFull`].
     fn allocate(&self, len: u64) -> Result<()>;
 
+    /// Returns the free space of the file's disk in bytes; 0 if it is unknown.
+    fn free_space(&self) -> u64 {
+        0
+    }
+
     /// Asks the operating system to drop its cached copy of the file, so that reads show the content of the disk. The
     /// system may ignore the request, and does so for unsynced bytes.
     fn drop_cache(&self);

@@ -105,6 +105,11 @@ impl File for RealFile {
         }
     }
 
+    fn free_space(&self) -> u64 {
+        rustix::fs::fstatvfs(&self.file)
+            .map_or(0, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+    }
+
     fn drop_cache(&self) {
         // Ignore errors: dropping the cache is only advice to the operating system.
         let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);

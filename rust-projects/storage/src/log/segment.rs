@@ -10,6 +10,8 @@ use crate::{Error, Result};
 
 /// Length of a segment's header in bytes.
 pub const HEADER_LEN: usize = 32;
+/// Disk space for a segment that has little data, in bytes.
+const FIRST_STEP_BYTES: u64 = 4 << 20;
 
 /// The header of a segment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -113,9 +115,14 @@ pub fn fit_segment_bytes(files: &dyn FileSystem, dir: &Path, wanted: u64) -> u64
 /// # Errors
 /// I/O errors; [`Error::DiskFull`].
 pub fn allocate_ahead(file: &dyn File, needed: u64, segment_bytes: u64) -> Result<u64> {
-    let ahead = (needed + (needed / 2).max(1 << 20))
-        .min(segment_bytes)
-        .max(needed);
+    // Each step adds an extent to the file. ext4 keeps four extents in the inode; with more, each sync writes another
+    // block. So take only two steps, unless space is scarce.
+    let ahead = match file.free_space() / 16 >= segment_bytes {
+        true if needed <= FIRST_STEP_BYTES => FIRST_STEP_BYTES,
+        true => segment_bytes,
+        false => needed + (needed / 2).max(1 << 20),
+    };
+    let ahead = ahead.min(segment_bytes).max(needed);
     match file.allocate(ahead) {
         Err(Error::DiskFull { .. }) if needed < ahead => file.allocate(needed).map(|()| needed),
         allocated => allocated.map(|()| ahead),
