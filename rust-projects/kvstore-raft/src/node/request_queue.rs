@@ -244,6 +244,8 @@ struct Queues {
     /// True once the node's thread has started to take requests.
     is_taken_from: bool,
     is_stop_requested: bool,
+    /// True if the node's thread waits for a request, and has not been woken yet.
+    is_waiting: bool,
     /// True once the node's thread has stopped.
     is_closed: bool,
 }
@@ -305,7 +307,10 @@ impl RequestReceiver {
     pub(crate) fn next(&self, patience: Duration) -> Option<NodeRequest> {
         let mut queues = self.0.queues();
         queues.is_taken_from = true;
-        let is_empty = |queues: &mut Queues| queues.clients.is_empty() && queues.others.is_empty();
+        let is_empty = |queues: &mut Queues| {
+            queues.is_waiting = queues.clients.is_empty() && queues.others.is_empty();
+            queues.is_waiting
+        };
         let waited = self
             .0
             .arrived
@@ -402,8 +407,11 @@ impl NodeHandle {
             true => queues.clients.push_back((input, place)),
             false => queues.others.push_back((input, place)),
         }
-        drop(queues);
-        self.waiting.arrived.notify_one();
+        // A notification is a system call, even if no thread waits.
+        if std::mem::take(&mut queues.is_waiting) {
+            drop(queues);
+            self.waiting.arrived.notify_one();
+        }
         true
     }
 
