@@ -347,11 +347,7 @@ pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     if name.len() > MAX_NAME_BYTES {
         return None;
     }
-    let mut capitals = [0; MAX_NAME_BYTES];
-    capitals[..name.len()].copy_from_slice(name);
-    capitals.make_ascii_uppercase();
-    let wanted = u128::from_be_bytes(capitals);
-    let found = ORDER.binary_search(&wanted).ok()?;
+    let found = ORDER.binary_search(&packed(name)).ok()?;
     // A name followed by zero bytes gives the same integer as the name alone, so compare the lengths too.
     Some(&COMMANDS[found]).filter(|spec| spec.name.len() == name.len())
 }
@@ -361,21 +357,21 @@ static ORDER: [u128; COMMANDS.len()] = {
     let mut order = [0; COMMANDS.len()];
     let mut index = 0;
     while index < order.len() {
-        order[index] = packed(COMMANDS[index].name);
+        order[index] = packed(COMMANDS[index].name.as_bytes());
         assert!(index == 0 || order[index - 1] < order[index], "sorted");
         index += 1;
     }
     order
 };
 
-const fn packed(name: &str) -> u128 {
-    let mut bytes = [0; MAX_NAME_BYTES];
-    let mut index = 0;
+/// Returns the capitals of `name` as an integer whose highest byte is the first letter.
+const fn packed(name: &[u8]) -> u128 {
+    let (mut number, mut index) = (0, 0);
     while index < name.len() {
-        bytes[index] = name.as_bytes()[index];
+        number = number << 8 | name[index].to_ascii_uppercase() as u128;
         index += 1;
     }
-    u128::from_be_bytes(bytes)
+    number.unbounded_shl(8 * (MAX_NAME_BYTES - name.len()) as u32)
 }
 
 /// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look like `client|setname`.

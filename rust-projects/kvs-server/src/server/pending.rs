@@ -126,7 +126,11 @@ const RECORD_BYTES: usize = 256;
 /// Adds a record that was read to the number of bytes read.
 fn count(read_bytes: &AtomicUsize, value: Option<&Bytes>) {
     let bytes = RECORD_BYTES + value.map_or(0, Bytes::len);
-    read_bytes.fetch_add(bytes, Ordering::Relaxed);
+    // Only the thread that holds the executor's lock counts, and `fetch_add` would be slower.
+    read_bytes.store(
+        read_bytes.load(Ordering::Relaxed) + bytes,
+        Ordering::Relaxed,
+    );
 }
 
 impl<'a> View<'a> {

@@ -26,10 +26,14 @@ pub(super) struct Bounds {
 
 /// Returns the first eight bytes of a key as a number that sorts like the bytes.
 pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
-    let mut head = [0; 8];
-    let len = key.len().min(8);
-    head[..len].copy_from_slice(&key[..len]);
-    u64::from_be_bytes(head)
+    if let Some(&bytes) = key.first_chunk() {
+        return u64::from_be_bytes(bytes);
+    }
+    // Copying the bytes to an array is slower: the processor cannot load the number until the copy is complete.
+    let number = key
+        .iter()
+        .fold(0, |number, &byte| number << 8 | u64::from(byte));
+    number.unbounded_shl(8 * (8 - key.len() as u32))
 }
 
 fn common_prefix(one: &[u8], other: &[u8]) -> usize {
@@ -61,6 +65,9 @@ impl Bounds {
         }
         let head = head(&key[prefix_len..]);
         let sure = self.heads.partition_point(|&other| other < head);
+        if self.heads.get(sure) != Some(&head) {
+            return sure;
+        }
         let alike = self.heads[sure..].partition_point(|&other| other == head);
         // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to the key's.
         let (mut low, mut high) = (sure, sure + alike);
