@@ -135,8 +135,15 @@ impl Replica {
     /// Returns whether the cluster version is 0.1, and no entry that waits in the log can raise it.
     fn uses_wall_clock(&self) -> bool {
         self.machine.version() == Version::V0_1
-            && self.has_applied_current_term()
             && self.proposed_version.0 != self.core.hard_state().term
+            && (self.has_applied_current_term()
+                || self.leads_on_full_disk()
+                    && self.machine.time_after(self.core.entries()).0 == Version::V0_1)
+    }
+
+    /// Returns true if this leader has no space to apply its log. It needs the time nevertheless, to propose deletions.
+    fn leads_on_full_disk(&self) -> bool {
+        self.is_leader() && self.disks.apply_again.is_some()
     }
 
     fn has_applied_current_term(&self) -> bool {
@@ -280,7 +287,7 @@ impl Replica {
     fn start_steady_clock(&mut self) -> Result<(), MachineError> {
         let may_start = self.is_leader()
             && self.machine.version() >= Version::V0_2
-            && self.has_applied_current_term();
+            && (self.has_applied_current_term() || self.leads_on_full_disk());
         let Some(wall_ms) = may_start.then(|| self.median_wall_ms()).flatten() else {
             return Ok(());
         };
@@ -289,7 +296,7 @@ impl Replica {
         if !is_agreed && now < *self.clocks.waiting_since.get_or_insert(now) + INTERVAL {
             return Ok(());
         }
-        let stopped = self.machine.time();
+        let (_, stopped) = self.machine.time_after(self.core.entries());
         let resumed = stopped.resume(wall_ms);
         self.clocks.steady = Some(SteadyClock::new(now, resumed.steady_ms));
         if is_agreed && resumed.offset_ms != stopped.offset_ms {
@@ -329,11 +336,13 @@ impl Replica {
 
     fn propose_offset(&mut self, time: StoreTime) -> Result<(), MachineError> {
         // If the time goes back, expired keys that are still stored would exist again. So `Advance` must remove all of them first.
+        // On a full disk, the applied state does not show which keys these are.
         let offset_ms = self.machine.time().offset_ms;
-        if time.offset_ms < offset_ms
-            && self
-                .machine
-                .has_many_expired(StoreTime { offset_ms, ..time })?
+        if self.leads_on_full_disk()
+            || time.offset_ms < offset_ms
+                && self
+                    .machine
+                    .has_many_expired(StoreTime { offset_ms, ..time })?
         {
             return Ok(());
         }

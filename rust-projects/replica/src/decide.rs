@@ -1,19 +1,20 @@
 //! Executes the commands of one request in order. Each command sees the effects of the commands before it.
 //!
 //! Every server executes each request in the log. So a request that takes too long or needs too much memory would stop all servers, and would stop
-//! them again after each restart. Two rules prevent that:
+//! them again after each restart. These rules prevent that:
 //!
 //! - The amount of data that the writing commands of a request read and change is limited. A command that exceeds a limit gets an error reply.
 //!   The limits are the same on all servers, because a refusal changes the state.
 //! - Commands that only read do not change the state. Only the server that answers the client executes them, and it does not repeat them after a
 //!   restart.
+//! - The module `backlog` limits the work of all requests that wait in the log together.
 
 use std::ops::Bound;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::keyspace::expiry_in;
+use commands::keyspace::{chunked_len_in, expiry_in};
 use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
@@ -45,6 +46,8 @@ pub(crate) struct Bounds {
     pub(crate) read_by_reads: usize,
     /// Limit on the values that one command reads outside of the log, in bytes.
     pub(crate) read_by_one_read: usize,
+    /// If true, a value with chunks counts as read as soon as a writing command finds it, so that the command cannot build a long reply first.
+    pub(crate) counts_whole_values: bool,
 }
 
 impl Default for Bounds {
@@ -58,6 +61,7 @@ impl Default for Bounds {
             read_by_reads: 256 << 20,
             // GET must be able to read the longest possible value.
             read_by_one_read: (512 + 64) << 20,
+            counts_whole_values: false,
         }
     }
 }
@@ -95,6 +99,8 @@ impl<'a> Moment<'a> {
 pub(crate) struct Decided {
     pub(crate) replies: Vec<Reply>,
     pub(crate) read_bytes: usize,
+    /// For a request in the log: the number of bytes that every server reads and writes for it. It is equal on all servers.
+    pub(crate) work: usize,
     /// For a read outside of the log: the steady time from which all keys that it found expired are expired. 0 if there were none.
     pub(crate) expired_from_ms: u64,
 }
@@ -150,6 +156,7 @@ pub(crate) fn read(
     Ok(Decided {
         replies,
         read_bytes: read_bytes(),
+        work: 0,
         expired_from_ms: expired_from_ms.load(Ordering::Relaxed),
     })
 }
@@ -160,6 +167,16 @@ fn reply_bytes(reply: &Reply) -> usize {
         Reply::Bulk(value) => value.len(),
         Reply::Array(items) => items.iter().map(reply_bytes).sum(),
         _ => 0,
+    }
+}
+
+/// Returns the size of a reply in bytes, as it counts towards [`Bounds::written`].
+fn write_reply_bytes(command: &Command<'_>, reply: &Reply, moment: Moment<'_>) -> usize {
+    match command.is_write() {
+        // A script can return large replies of every type.
+        true if moment.scripts.is_some() => reply.memory_bytes(),
+        true => reply_bytes(reply),
+        false => 0,
     }
 }
 
@@ -177,7 +194,7 @@ pub(crate) fn apply(
     batch: &mut Batch,
 ) -> Result<Decided, MachineError> {
     let mut overlay = Overlay::new(reader);
-    let by_writes = Budget::new(bounds.read_by_writes);
+    let by_writes = Budget::for_writes(bounds);
     let by_reads = Budget::new(bounds.read_by_reads);
     let (mut database, mut refuses_blind) = (Database::default(), false);
     let (mut written, mut replied, mut replies) = (0, 0, Vec::new());
@@ -222,12 +239,7 @@ pub(crate) fn apply(
         }
         let reply = decided?;
         let written_with_this = written + changes.ops().iter().map(op_bytes).sum::<usize>();
-        let replied_with_this = match command.is_write() {
-            // A script can return large replies of every type.
-            true if moment.scripts.is_some() => replied + reply.memory_bytes(),
-            true => replied + reply_bytes(&reply),
-            false => replied,
-        };
+        let replied_with_this = replied + write_reply_bytes(&command, &reply, moment);
         if written_with_this.max(replied_with_this) > bounds.written {
             refuses_blind |= command.is_blind() && moment.version > Version::V0_1;
             replies.push(too_large("write", bounds.written));
@@ -243,6 +255,7 @@ pub(crate) fn apply(
     Ok(Decided {
         replies,
         read_bytes: by_writes.read_bytes() + by_reads.read_bytes(),
+        work: by_writes.read_bytes() + written,
         expired_from_ms: 0,
     })
 }
@@ -303,6 +316,7 @@ pub(crate) fn watch(
     Some(Decided {
         replies,
         read_bytes: budget.read_bytes(),
+        work: budget.read_bytes(),
         expired_from_ms: 0,
     })
 }
@@ -332,6 +346,8 @@ pub(crate) fn op_bytes(op: &Op) -> usize {
 struct Budget {
     max_bytes: usize,
     read_bytes: AtomicUsize,
+    /// See [`Bounds::counts_whole_values`].
+    counts_whole_values: bool,
 }
 
 impl Budget {
@@ -339,6 +355,14 @@ impl Budget {
         Self {
             max_bytes,
             read_bytes: AtomicUsize::new(0),
+            counts_whole_values: false,
+        }
+    }
+
+    fn for_writes(bounds: Bounds) -> Self {
+        Self {
+            counts_whole_values: bounds.counts_whole_values,
+            ..Self::new(bounds.read_by_writes)
         }
     }
 
@@ -412,6 +436,11 @@ impl Reader for Metered<'_> {
         self.budget.check()?;
         let value = self.reader.get(key)?;
         self.budget.take(value.as_ref().map_or(0, Bytes::len))?;
+        if self.budget.counts_whole_values
+            && let Some(len) = value.as_ref().and_then(|value| chunked_len_in(key, value))
+        {
+            self.budget.take(len)?;
+        }
         if let (Some((now, from_ms)), Some(value)) = (self.expired, &value)
             && let Some(expiry) = expiry_in(key, value).filter(|&at| now.has_passed(at))
         {

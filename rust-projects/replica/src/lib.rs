@@ -45,6 +45,7 @@
 //! - `orders` handles the commands of operators, and `stopping` a graceful stop.
 
 mod announce;
+mod backlog;
 mod chain;
 mod changes;
 mod clock;

@@ -19,6 +19,7 @@ use raft::{Configuration, Entry, Index, LogId, NodeId, Payload, SnapshotMeta};
 use storage::{Batch, Durability, Op, Reader, Snapshots};
 use wire::Reply;
 
+use crate::backlog;
 use crate::chain::chain;
 use crate::codec::{Decoder, Malformed, put_len};
 use crate::decide::{self, Bounds, Decided, Moment, op_bytes};
@@ -97,6 +98,8 @@ pub(crate) struct Effects {
     pub(crate) requests: Vec<Applied>,
     /// The sequence numbers and encoded replies of this server's requests that the leader has executed.
     pub(crate) executed: Vec<(u64, Bytes)>,
+    /// The sequence numbers of this server's requests that were refused because of the backlog.
+    pub(crate) refused: Vec<u64>,
     /// For each entry with [`Body::Changes`]: its id, and whether the changes were applied.
     pub(crate) decided: Vec<(LogId, bool)>,
     /// Number of bytes that the commands of all requests read.
@@ -122,6 +125,8 @@ pub(crate) struct MachineMetadata {
     pub(crate) sessions: Sessions,
     /// True while commands that add data are refused because of the memory limit.
     pub(crate) is_full: bool,
+    /// The work of the latest expensive requests in bytes: see the module `backlog`.
+    pub(crate) backlog: u64,
 }
 
 /// The replicated state machine: applies log entries to a storage engine.
@@ -136,6 +141,8 @@ pub struct Machine {
     pub(crate) local: Arc<LocalState>,
     pub(crate) evicted_keys: u64,
     pub(crate) watches: KnownWatches,
+    /// The clients of this server's requests with lower sequence numbers no longer wait for replies.
+    pub(crate) first_awaited: u64,
     bounds: Bounds,
 }
 
@@ -176,6 +183,7 @@ impl Machine {
             local: Arc::new(local),
             watches: KnownWatches::default(),
             evicted_keys: 0,
+            first_awaited: 0,
             bounds: Bounds::default(),
         })
     }
@@ -305,19 +313,36 @@ impl Machine {
         Ok(())
     }
 
-    /// Returns the number of bytes that `request` would write if it were applied now.
-    pub(crate) fn written_bytes(&self, request: &Request) -> usize {
+    /// Returns the changes that `request` would make if it were applied now, and its work in bytes. With an `allowance`, stops soon after that
+    /// much work.
+    pub(crate) fn dry_run(&self, request: &Request, allowance: Option<usize>) -> (Batch, usize) {
         let (reader, mut batch) = (self.engine.latest(), Batch::new());
+        let bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
+        let moment = self.own.moment(&self.local);
         // An error occurs again when the request is applied, and is handled then.
-        let _ = decide::apply(
-            request,
-            reader,
-            self.own.moment(&LocalState::default()),
-            self.bounds,
-            false,
-            &mut batch,
-        );
-        batch.ops().iter().map(op_bytes).sum()
+        let decided = decide::apply(request, reader, moment, bounds, false, &mut batch);
+        (batch, decided.map_or(0, |decided| decided.work))
+    }
+
+    /// Returns the cluster version and the time that the state will have after `entries`.
+    pub(crate) fn time_after<'a>(
+        &self,
+        entries: impl Iterator<Item = &'a Entry>,
+    ) -> (Version, StoreTime) {
+        let mut own = self.own.clone();
+        for entry in entries.filter(|entry| entry.id.index > self.own.applied.index) {
+            if let Payload::Command(command) = &entry.payload
+                && let Ok(record) = Record::decode(command)
+            {
+                own.pass(record.stamp_ms);
+                match record.body {
+                    Body::Upgrade(version) => own.upgrade(version, record.stamp_ms),
+                    Body::ClockOffset(ms) => own.time.offset_ms = ms,
+                    _ => {}
+                }
+            }
+        }
+        (own.version, own.time)
     }
 
     fn apply_one(
@@ -346,6 +371,7 @@ impl Machine {
         self.own.pass(record.stamp_ms);
         match record.body {
             Body::Advance => {
+                self.own.backlog = 0;
                 keyspace::expire_due(reader, self.own.time, MAX_EXPIRED, batch)?;
             }
             Body::Check { at, noted } => {
@@ -370,12 +396,9 @@ impl Machine {
             Body::Request(origin, request) => {
                 if self.own.sessions.admit(&origin) {
                     let is_own = (origin.node, origin.boot) == server;
-                    let decided = self.request(entry.id.index, &request, reader, is_own, batch)?;
-                    effects.read_bytes += decided.read_bytes;
-                    if is_own {
-                        let replies = decided.replies;
-                        effects.requests.push(Applied { origin, replies });
-                    }
+                    let awaited =
+                        (is_own && origin.sequence >= self.first_awaited).then_some(origin);
+                    self.request(entry, &request, awaited, reader, batch, effects)?;
                 }
             }
             Body::Executed(origin, executed) => {
@@ -401,23 +424,44 @@ impl Machine {
         Ok(())
     }
 
-    /// Executes the request in the log entry `index`. `is_own` is true if a client of this server waits for the replies.
+    /// Executes the request in `entry`. `awaited` is its id if a client of this server waits for the replies.
     fn request(
         &mut self,
-        index: Index,
+        entry: &Entry,
         request: &Request,
+        awaited: Option<RequestId>,
         reader: &dyn Reader,
-        is_own: bool,
         batch: &mut Batch,
-    ) -> Result<Decided, MachineError> {
-        let (moment, bounds) = (self.own.moment(&self.local), self.bounds);
+        effects: &mut Effects,
+    ) -> Result<(), MachineError> {
+        let (allowance, before) = (backlog::allowance(entry.size()), batch.len());
+        let is_limited = self.own.backlog >= backlog::MAX_BYTES;
+        let bounds = match is_limited {
+            true => self.bounds.within(allowance),
+            false => self.bounds,
+        };
+        let moment = self.own.moment(&self.local);
         let watched = decide::watch(request, reader, moment, bounds, |keys, context| {
-            self.watches.add(index, keys, context)
+            self.watches.add(entry.id.index, keys, context)
         });
-        match watched {
-            Some(decided) => Ok(decided),
-            None => decide::apply(request, reader, moment, bounds, is_own, batch),
+        let decided = match watched {
+            Some(decided) => decided,
+            None => decide::apply(request, reader, moment, bounds, awaited.is_some(), batch)?,
+        };
+        effects.read_bytes += decided.read_bytes;
+        if decided.work >= allowance && self.own.version > Version::V0_1 {
+            if is_limited {
+                batch.truncate(before);
+                effects.refused.extend(awaited.map(|id| id.sequence));
+                return Ok(());
+            }
+            self.own.backlog += decided.work as u64;
         }
+        if let Some(origin) = awaited {
+            let replies = decided.replies;
+            effects.requests.push(Applied { origin, replies });
+        }
+        Ok(())
     }
 
     fn change(
@@ -518,6 +562,9 @@ impl MachineMetadata {
             out.put_i64_le(self.time.offset_ms);
             out.put_u64_le(self.ahead_at_upgrade_ms);
             out.put_u8(self.is_full.into());
+            if self.backlog > 0 {
+                out.put_u64_le(self.backlog);
+            }
         }
         out
     }
@@ -533,6 +580,7 @@ impl MachineMetadata {
             time: StoreTime::at(decoder.u64()?),
             ahead_at_upgrade_ms: 0,
             is_full: false,
+            backlog: 0,
             hash: decoder.u64()?,
             noted: (decoder.u64()?, decoder.u64()?),
             configuration: configuration(&mut decoder)?,
@@ -542,6 +590,9 @@ impl MachineMetadata {
             own.time.offset_ms = decoder.u64()?.cast_signed();
             own.ahead_at_upgrade_ms = decoder.u64()?;
             own.is_full = decoder.u8()? != 0;
+            if !decoder.is_empty() {
+                own.backlog = decoder.u64()?;
+            }
         }
         decoder.end()?;
         Ok(own)

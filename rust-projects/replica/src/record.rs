@@ -42,7 +42,7 @@ pub(crate) struct Record {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Body {
-    /// Only advances the time that is stored in the replicated state, so that keys expire.
+    /// Advances the time that is stored in the replicated state, so that keys expire. Also resets the backlog: see the module `backlog`.
     Advance,
     /// A client's request.
     Request(RequestId, Request),

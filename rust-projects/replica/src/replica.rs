@@ -386,6 +386,12 @@ impl Replica {
         for (sequence, replies) in effects.executed {
             self.answer_script(sequence, &replies);
         }
+        for sequence in effects.refused {
+            let answer = self
+                .requests
+                .answer(sequence, Answer::Refused(Refused::Busy));
+            self.actions.answers.extend(answer);
+        }
         for done in effects.requests {
             let answer = Answer::Replies(done.replies);
             self.actions

@@ -89,6 +89,11 @@ impl Requests {
         taken.into_iter().map(|(_, pending)| pending.client)
     }
 
+    /// Returns the lowest sequence number for which a client may still wait.
+    pub(crate) fn first_awaited(&self) -> u64 {
+        self.oldest(self.last_sequence + 1)
+    }
+
     fn oldest(&self, sequence: u64) -> u64 {
         self.pending
             .keys()
@@ -107,7 +112,9 @@ impl Replica {
         let is_behind = self.is_behind();
         for (client, request) in requests {
             let next = self.requests.last_sequence + 1;
-            if is_behind || next >= self.requests.oldest(next) + WINDOW {
+            if (is_behind && !self.makes_room(&request))
+                || next >= self.requests.oldest(next) + WINDOW
+            {
                 self.actions
                     .answers
                     .push((client, Answer::Refused(Refused::Busy)));
@@ -284,7 +291,7 @@ impl Replica {
         };
         let why = if !self.is_leader() || term != self.core.hard_state().term {
             Refused::NotLeader(self.core.leader())
-        } else if outside_window || self.is_behind() {
+        } else if outside_window || (self.is_behind() && !self.makes_room(&request)) {
             Refused::Busy
         } else if let Err(why) = self.admit_request(&request) {
             // Servers of version 0.1 do not know the reason `DiskFull`.

@@ -63,6 +63,11 @@ pub(crate) struct ScriptQueue {
 }
 
 impl ScriptQueue {
+    /// Returns the size in bytes of the writes that wait for scripts.
+    pub(crate) fn waiting_bytes(&self) -> usize {
+        self.writes.bytes
+    }
+
     /// Returns true while the leader should not add entries to its log.
     pub(crate) fn holds_log(&self) -> bool {
         matches!(self.phase, Phase::Draining | Phase::Running(..))

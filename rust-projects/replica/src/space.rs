@@ -12,6 +12,7 @@ use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Time};
 use storage::kvs::Purpose;
 use storage::{Batch, Error, Limits, Op};
 
+use crate::backlog;
 use crate::decide::op_bytes;
 use crate::event::PeerMessage;
 use crate::job::Executed;
@@ -56,6 +57,12 @@ pub(crate) struct Disks {
     own: Option<Space>,
     /// Size in bytes of the writes that were not applied at the last measurement, or were accepted after it.
     spent: u64,
+    /// Number of bytes that the requests since the last measurement write in addition to their arguments.
+    extra: u64,
+    /// Earlier values of `extra`, each with the log entry up to which the requests must be applied before the disk shows these bytes.
+    unapplied_extra: Vec<(Index, u64)>,
+    /// The work of expensive dry runs since the last measurement, in bytes.
+    dry_run_work: usize,
     /// The room in bytes that other servers have reported, and the time of the report.
     pub(crate) reports: BTreeMap<NodeId, (u64, Time)>,
     /// True if a write was refused since the last measurement.
@@ -105,7 +112,9 @@ impl Replica {
             .entries()
             .rev()
             .take_while(|entry| entry.id.index > applied);
-        self.disks.spent = unapplied.map(Entry::size).sum::<usize>() as u64;
+        let bytes = unapplied.map(Entry::size).sum::<usize>() + self.scripts.waiting_bytes();
+        self.disks.spent = bytes as u64 + self.unapplied_extra();
+        self.disks.dry_run_work = 0;
         self.disks.own = Some(space);
         self.disks
             .reports
@@ -130,6 +139,21 @@ impl Replica {
             let _ = self.propose(Input::Transfer(to))?;
         }
         Ok(())
+    }
+
+    /// Returns the number of bytes that accepted requests will write in addition to their arguments.
+    fn unapplied_extra(&mut self) -> u64 {
+        let (applied, last) = (self.machine.applied().index, self.core.last().index);
+        let disks = &mut self.disks;
+        if disks.extra > 0 && !self.scripts.holds_log() {
+            let extra = std::mem::take(&mut disks.extra);
+            disks.unapplied_extra.push((last, extra));
+        }
+        // A new leader may have removed the entries from the log.
+        let waiting = applied + 1..=last;
+        let earlier = &mut disks.unapplied_extra;
+        earlier.retain(|(index, _)| waiting.contains(index));
+        disks.extra + earlier.iter().map(|(_, bytes)| bytes).sum::<u64>()
     }
 
     /// Returns the room in bytes that a majority has. Only the leader knows it.
@@ -208,18 +232,38 @@ impl Replica {
 
     /// Checks that the disks have room for a client's request.
     pub(crate) fn admit_request(&mut self, request: &Request) -> Result<(), Refused> {
-        let mut bytes = request
+        let bytes = request
             .iter()
             .flatten()
             .map(|argument| argument.len() + OVERHEAD_BYTES)
             .sum();
+        let mut extra = 0;
         if self.is_leader()
             && self.has_little_room()
             && request.iter().any(|command| may_write_much(command))
         {
-            bytes = self.machine.written_bytes(request).max(bytes);
+            let allowance = backlog::allowance(bytes);
+            // Dry runs block this thread, so they have a limit too.
+            let is_limited = self.disks.dry_run_work >= self.settings.apply_bytes;
+            let (batch, work) = self
+                .machine
+                .dry_run(request, is_limited.then_some(allowance));
+            if work >= allowance {
+                if is_limited {
+                    return Err(Refused::Busy);
+                }
+                self.disks.dry_run_work += work;
+            }
+            extra = batch_bytes(&batch).saturating_sub(bytes);
         }
-        self.admit(bytes, |_| purpose_of(request))
+        self.admit(bytes + extra, |_| purpose_of(request))?;
+        self.disks.extra += extra as u64;
+        Ok(())
+    }
+
+    /// Returns true if this server has no space to apply its log, and `request` deletes whole databases.
+    pub(crate) fn makes_room(&self, request: &Request) -> bool {
+        self.disks.apply_again.is_some() && purpose_of(request) == Purpose::Essential
     }
 
     /// Checks that the disks have room for changes that the leader has computed.
@@ -294,6 +338,7 @@ impl Replica {
         self.disks.apply_again = None;
         // The second attempt includes more entries, because they may delete the values that do not fit.
         for max_bytes in [self.settings.apply_bytes, Limits::default().batch_bytes] {
+            self.machine.first_awaited = self.requests.first_awaited();
             match self
                 .machine
                 .apply(&self.to_apply, self.core.id(), self.boot, max_bytes)
@@ -348,8 +393,11 @@ impl Replica {
 
 /// Returns whether the command can write much more data than its arguments contain. COPY is checked later, like a script.
 fn may_write_much(command: &[Bytes]) -> bool {
-    const NAMES: [&str; 6] = ["APPEND", "MOVE", "RENAME", "RENAMENX", "SETBIT", "SETRANGE"];
-    Command::parse(command).is_ok_and(|command| NAMES.contains(&command.name()))
+    Command::parse(command).is_ok_and(|command| match command.name() {
+        "SET" | "MSET" | "SETEX" | "PSETEX" | "SETNX" | "MSETNX" | "GETSET" | "COPY" => false,
+        "INCR" | "INCRBY" | "DECR" | "DECRBY" => false,
+        name => command.flow() == CommandKind::Write && purpose_of_command(name) == Purpose::Growth,
+    })
 }
 
 fn batch_bytes(batch: &Batch) -> usize {
@@ -369,12 +417,16 @@ fn purpose_of(request: &Request) -> Purpose {
         .filter_map(|command| Command::parse(command).ok());
     let purposes = commands
         .filter(|command| command.flow() == CommandKind::Write)
-        .map(|command| match command.name() {
-            "FLUSHALL" | "FLUSHDB" => Purpose::Essential,
-            "DEL" | "DELEX" | "DELIFEQ" | "GETDEL" | "UNLINK" => Purpose::Deletion,
-            _ => Purpose::Growth,
-        });
+        .map(|command| purpose_of_command(command.name()));
     purposes.min().unwrap_or(Purpose::Deletion)
+}
+
+fn purpose_of_command(name: &str) -> Purpose {
+    match name {
+        "FLUSHALL" | "FLUSHDB" => Purpose::Essential,
+        "DEL" | "DELEX" | "DELIFEQ" | "GETDEL" | "UNLINK" => Purpose::Deletion,
+        _ => Purpose::Growth,
+    }
 }
 
 /// Returns `batch` without the values that a later change in it overwrites or deletes.

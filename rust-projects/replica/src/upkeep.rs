@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use commands::clock::SAVE_INTERVAL_MS;
 use raft::{Entry, Index, Input, LogId, NodeId, Time};
 
+use crate::backlog;
 use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
@@ -101,6 +102,9 @@ impl Replica {
         self.track_memory();
         if !self.is_leader() || self.scripts.holds_log() || self.upkeep.proposed > applied {
             return Ok(());
+        }
+        if self.machine.own.backlog >= backlog::RESET_BYTES {
+            self.propose_upkeep(Body::Advance)?;
         }
         if let Some(eviction) = self.machine.next_eviction()? {
             self.propose_upkeep(eviction)?;

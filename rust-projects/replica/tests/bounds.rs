@@ -203,3 +203,24 @@ fn long_patterns_count_towards_the_limit_on_reads() {
     assert!(matches!(replies[1], Reply::Array(_)));
     assert!(matches!(&replies[20], Reply::Error(text) if text.contains("would read more than")));
 }
+
+#[test]
+fn expensive_requests_do_not_pile_up_in_the_log() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.write(leader, "SETRANGE gaps 60000000 x");
+    let expensive = [request("INCR count"), request("GETEX gaps")].concat();
+    let mut writes: Vec<_> = (1001..=1012).map(|id| (id, expensive.clone())).collect();
+    writes.push((1013, request("INCR count")));
+    cluster.step(leader, Event::Write(writes));
+    cluster.pass(1000);
+    assert!((1001..=1009).all(|client| applied(&mut cluster, client)));
+    assert!((1010..=1012).all(|client| cluster.answer(client) == BUSY));
+    assert_eq!(cluster.answer(1013), Some(one(Reply::Integer(10))));
+    cluster.step(follower, Event::Write(vec![(1014, expensive)]));
+    cluster.pass(1000);
+    assert!(applied(&mut cluster, 1014));
+    for node in 1..=3 {
+        assert_eq!(cluster.read_stale(node, "GET count"), Reply::bulk("11"));
+    }
+}

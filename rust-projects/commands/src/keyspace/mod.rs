@@ -39,7 +39,7 @@ pub(crate) use chunks::CHUNK_BYTES;
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use head::{Content, Head};
-pub use head::{Value, encode, expiry_in};
+pub use head::{Value, chunked_len_in, encode, expiry_in};
 pub(crate) use slot::Slot;
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 pub use sweep::{Swept, count_due, expire_due, next_expiry};

@@ -242,6 +242,34 @@ fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
     assert_eq!(hashes[0], hashes[1]);
 }
 
+#[test]
+fn backlog_refuses_expensive_requests_after_a_restart() {
+    let mut machine = upgraded();
+    let gaps = "SETRANGE gaps 500000000 x";
+    apply(&mut machine, &[entry(1, 1, &[gaps, "SETRANGE a 16000 x"])]);
+    machine.own.backlog = backlog::MAX_BYTES;
+    apply(&mut machine, &[entry(2, 1, &["INCR count"])]);
+    machine.reload().unwrap();
+    let keys: Vec<_> = (0..99)
+        .map(|key| format!("SETRANGE {key} 16000 x"))
+        .collect();
+    let keys: Vec<_> = keys.iter().map(String::as_str).collect();
+    let entries = [entry(3, 1, &keys), entry(4, 1, &["GETDEL gaps"])];
+    let (_, effects) = machine.apply(&entries, SERVER, BOOT, usize::MAX).unwrap();
+    assert_eq!(effects.refused, [3, 4]);
+    let replies = apply(&mut machine, &[entry(5, 1, &["DBSIZE"])]);
+    assert_eq!(replies, [Reply::Integer(3)]);
+}
+
+#[test]
+fn read_commands_in_the_log_are_skipped_after_a_timeout() {
+    let mut machine = machine();
+    machine.first_awaited = 2;
+    let entries = [entry(1, SERVER, &["SET a 1", "GET a"])];
+    let (_, effects) = machine.apply(&entries, SERVER, BOOT, 1).unwrap();
+    assert_eq!(effects.read_bytes, 0);
+}
+
 fn command() -> impl Strategy<Value = String> {
     let key = || prop::sample::select(vec!["a", "b", "c"]);
     prop_oneof![

@@ -111,30 +111,35 @@ fn idle_log_keeps_entries_for_a_follower_while_space_lasts() {
     assert!(cluster.servers[&leader].core().compacted().index > common.index);
 }
 
+/// Returns a cluster of one server, which does not know that its disk has only 50 kB.
+fn with_small_disk(change: fn(&mut Settings)) -> (Cluster, FaultFs) {
+    let disk = FaultFs::new();
+    disk.set_capacity(Some(50_000));
+    let options = Options {
+        files: Arc::new(disk.clone()),
+        background: false,
+        ..Options::small()
+    };
+    let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
+    let log = Recovered {
+        configuration: Configuration::of_voters([1]),
+        ..Recovered::default()
+    };
+    let mut settings = Settings::new(1);
+    settings.apply_bytes = 1000;
+    change(&mut settings);
+    let mut cluster = Cluster::of(1, std::iter::empty(), |_| {});
+    let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
+    cluster.servers.insert(1, replica);
+    cluster.pass(2000);
+    measure(&mut cluster, &[1], AMPLE);
+    (cluster, disk)
+}
+
 #[test]
 fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
     for deletion in [None, Some("DEL large"), Some("FLUSHALL")] {
-        let disk = FaultFs::new();
-        disk.set_capacity(Some(50_000));
-        let options = Options {
-            files: Arc::new(disk.clone()),
-            background: false,
-            ..Options::small()
-        };
-        let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
-        let log = Recovered {
-            configuration: Configuration::of_voters([1]),
-            ..Recovered::default()
-        };
-        let settings = Settings {
-            apply_bytes: 1000,
-            ..Settings::new(1)
-        };
-        let mut cluster = Cluster::of(1, std::iter::empty(), |_| {});
-        let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
-        cluster.servers.insert(1, replica);
-        cluster.pass(2000);
-        measure(&mut cluster, &[1], AMPLE);
+        let (mut cluster, disk) = with_small_disk(|_| {});
         let client = cluster.write(1, &set(100_000));
         measure(&mut cluster, &[1], AMPLE);
         assert_eq!(write(&mut cluster, 1, &set(1)), FULL);
@@ -166,4 +171,74 @@ fn copy_of_a_value_that_is_not_applied_yet_needs_room() {
     cluster.step(leader, Event::Executed(result));
     assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
     assert_eq!(cluster.answer(clients[1]), crate::BUSY);
+}
+
+#[test]
+fn deletion_after_a_restart_makes_room_for_an_entry() {
+    for deletion in ["DEL large", "FLUSHALL"] {
+        let (mut cluster, _) = with_small_disk(|_| {});
+        cluster.write(1, &set(100_000));
+        cluster.restart(1, |_| {});
+        measure(&mut cluster, &[1], AMPLE);
+        cluster.pass(2000);
+        let client = cluster.write(1, deletion);
+        cluster.pass(2000);
+        assert!(crate::applied(&mut cluster, client), "{deletion}");
+        assert_eq!(cluster.read_stale(1, "EXISTS large"), Reply::Integer(0));
+    }
+}
+
+#[test]
+fn flushall_is_accepted_behind_many_entries_that_do_not_fit() {
+    let (mut cluster, _) = with_small_disk(|settings| settings.max_unapplied_entries = 2);
+    cluster.writes(1, &[&set(100_000), "DEL a", "DEL b"]);
+    assert_eq!(write(&mut cluster, 1, "DEL c"), crate::BUSY);
+    let client = cluster.write(1, "FLUSHALL");
+    cluster.pass(2000);
+    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
+}
+
+#[test]
+fn change_of_an_expiry_needs_room_for_the_value() {
+    let mut cluster = Cluster::new(|_| {});
+    let follower = cluster.follower();
+    write(&mut cluster, follower, &set(60_000));
+    write(&mut cluster, follower, "SET small 1");
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    for words in ["EXPIRE large 99", "PEXPIRE large 9999", "GETEX large EX 9"] {
+        assert_eq!(write(&mut cluster, follower, words), FULL, "{words}");
+    }
+    let answer = write(&mut cluster, follower, "EXPIRE small 99");
+    assert_eq!(answer, Some(one(Reply::Integer(1))));
+}
+
+#[test]
+fn request_keeps_its_room_until_it_is_applied() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    (1..=3).for_each(|node| cluster.hold_disk(node));
+    assert_eq!(write(&mut cluster, leader, "SETRANGE a 6000 x"), None);
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    assert_eq!(
+        write(&mut cluster, leader, "SETRANGE b 6000 x"),
+        crate::BUSY
+    );
+    (1..=3).for_each(|node| cluster.release_disk(node));
+    measure(&mut cluster, &[1, 2, 3], 80_000);
+    let answer = write(&mut cluster, leader, "SETRANGE b 6000 x");
+    assert_eq!(answer, Some(one(Reply::Integer(6001))));
+}
+
+#[test]
+fn dry_runs_between_two_measurements_are_limited() {
+    let mut cluster = Cluster::of(1, 1..=1, |settings| settings.apply_bytes = 1000);
+    write(&mut cluster, 1, "SETRANGE gaps 1000000 x");
+    for _ in 0..2 {
+        measure(&mut cluster, &[1], 1 << 30);
+        let clients = cluster.writes(1, &["GETEX gaps", "GETEX gaps", "APPEND small x"]);
+        cluster.pass(100);
+        let applied = clients.iter().map(|&id| crate::applied(&mut cluster, id));
+        assert_eq!(applied.collect::<Vec<_>>(), [true, false, true]);
+    }
 }

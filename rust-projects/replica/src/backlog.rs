@@ -1,0 +1,36 @@
+//! Limits the work that waits in the log. Applies since cluster version 0.2.
+//!
+//! A short request such as `COPY a b` can read and write hundreds of megabytes. The leader does not know this when it proposes the request, because
+//! the cost depends on the entries before it. Thousands of such entries would block all servers for many minutes. So the state machine decides:
+//!
+//! - A request is *expensive* if its work, the bytes that it reads and writes, reaches its [`allowance`].
+//! - The *backlog* is the work of all expensive requests since the last [`crate::record::Body::Advance`]. It is part of the replicated state.
+//! - From a backlog of [`MAX_BYTES`] on, the state machine stops each request at its allowance, and refuses it as busy.
+//! - The leader proposes `Advance` when it has applied a backlog of [`RESET_BYTES`], and only after it has applied its previous `Advance`.
+//!
+//! So expensive requests enter the log only as fast as the leader applies them, and other requests are never refused because of them.
+
+use crate::decide::Bounds;
+
+/// The backlog in bytes from which expensive requests are refused.
+pub(crate) const MAX_BYTES: u64 = 512 << 20;
+/// The backlog in bytes from which the leader proposes to reset it.
+pub(crate) const RESET_BYTES: u64 = 32 << 20;
+
+/// Returns the work in bytes from which a request of `request_bytes` bytes is expensive.
+pub(crate) fn allowance(request_bytes: usize) -> usize {
+    (256 << 10) + 16 * request_bytes
+}
+
+impl Bounds {
+    /// Returns limits that stop a request soon after its work has reached `allowance` bytes. The caller must discard the result of such a request.
+    pub(crate) fn within(self, allowance: usize) -> Self {
+        Self {
+            written_before_command: self.written_before_command.min(allowance),
+            read_by_writes: self.read_by_writes.min(allowance),
+            read_by_one_read: self.read_by_one_read.min(allowance),
+            counts_whole_values: true,
+            ..self
+        }
+    }
+}
