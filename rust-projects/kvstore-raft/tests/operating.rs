@@ -141,6 +141,24 @@ fn dead_node_is_replaced_without_losing_writes() {
 }
 
 #[test]
+fn node_follows_a_leader_that_joined_while_it_was_stopped() {
+    let place = place(4, 3);
+    let mut nodes = founders(&place);
+    let admin = Admin::new(&place);
+    fill(&place, 3);
+    nodes[2].take().unwrap().kill();
+    nodes.push(Some(place.join(4, 1, &place.token_file(1), &[])));
+    admin.promote(&place, 1, 4);
+    admin.order(&place, 4, &Order::Remove(2)).unwrap();
+    admin.order(&place, 4, &Order::Transfer(4)).unwrap();
+    assert_eq!(place.ask(4, &["SET", "after", "it"]), Reply::OK);
+    nodes[0].take().unwrap().kill();
+    // Nodes 3 and 4 are a majority, but the log of node 3 does not mention node 4.
+    let _again = place.start(3);
+    assert_eq!(place.ask(3, &["GET", "after"]), Reply::bulk("it"));
+}
+
+#[test]
 fn stopped_leader_transfers_leadership_and_can_restart() {
     let place = place(3, 3);
     let mut nodes = founders(&place);

@@ -1,7 +1,7 @@
 //! The state of the cluster as the node's services see it: this node's identity, the token, the members and the leader.
 
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use commands::clock::SteadyClock;
@@ -25,11 +25,29 @@ pub(crate) struct ClusterState {
     /// The options that must be the same on all nodes.
     pub(crate) settings: CommonSettings,
     pub(crate) registry: Arc<Registry>,
+    /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid while the stream is open.
+    pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
     pub(crate) standing: Leadership,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
     /// TiKV API version that a new cluster gets if this node is its first leader.
     pub(crate) api: Api,
+}
+
+impl ClusterState {
+    /// Returns the known addresses of the members. An open stream overrides `registry`, which is outdated while this node lacks log entries.
+    pub(crate) fn addresses(&self, registry: &Registry) -> BTreeMap<NodeId, String> {
+        let stored = registry
+            .members()
+            .map(|(node, member)| (node, member.peer_addr.clone()));
+        let streams = self.stream_addresses.iter();
+        let current =
+            streams.filter_map(|(&node, address)| Some((node, address.upgrade()?.to_string())));
+        let mut addresses = BTreeMap::new();
+        addresses.extend(stored.chain(current));
+        addresses.retain(|&node, address| !address.is_empty() && !registry.is_removed(node));
+        addresses
+    }
 }
 
 /// The current term, the leader of this term, and the region that the cluster stores.
@@ -94,6 +112,13 @@ impl Shared {
 
     pub(crate) fn stand(&self, standing: Leadership) {
         self.0.send_modify(|view| view.standing = standing);
+    }
+
+    /// Stores the address of `node` until the caller drops `address`.
+    pub(crate) fn learn_address(&self, node: NodeId, address: &Arc<str>) {
+        self.0.send_modify(|view| {
+            view.stream_addresses.insert(node, Arc::downgrade(address));
+        });
     }
 
     pub(crate) fn learn(&self, registry: &Arc<Registry>) {

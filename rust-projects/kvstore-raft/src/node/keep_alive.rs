@@ -104,7 +104,8 @@ mod tests {
         let addresses = [(2, listener.local_addr().unwrap().to_string())].into();
         tokio::spawn(gate.serve(listener));
         let timeout = Duration::from_millis(500);
-        let leader = Peers::connect(member(1), NodeHandle::new().0, &addresses, timeout).unwrap();
+        let leader =
+            Peers::connect(member(1), NodeHandle::new().0, "", &addresses, timeout).unwrap();
 
         let (_, hint) = test_support::until("a keep-alive arrives", || {
             inbox.keep_alives().take().remove(&1)
@@ -113,6 +114,7 @@ mod tests {
 
         let next = || incoming.next(test_support::DEADLINE);
         leader.send(2, replica::PeerMessage::Removed);
+        assert!(matches!(next(), Some(NodeRequest::Connected)));
         assert!(matches!(next(), Some(NodeRequest::Peer(1, _))));
         drop(leader);
         assert!(matches!(next(), Some(NodeRequest::Disconnected(1))));

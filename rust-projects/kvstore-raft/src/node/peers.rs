@@ -19,12 +19,12 @@ use tokio::sync::mpsc;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
+use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::{keep_alive, snapshots};
 use crate::base::authentication::ProofError;
-use crate::base::config::CommonSettings;
 use crate::base::connections::Connection;
 use crate::base::handshake::{LogRateLimiter, distrust};
 use crate::base::metrics::Consistency;
@@ -51,13 +51,17 @@ pub(crate) const MAX_MESSAGE_BYTES: usize = 64 << 20;
 const PAUSE: Duration = Duration::from_millis(100);
 /// gRPC metadata key in the refusal of a message. It means that the sender of the message was removed from the cluster.
 const REMOVED: &str = "removed";
-/// gRPC metadata key of the [`CommonSettings`] of a node that opens a stream of messages.
+/// gRPC metadata key of the [`crate::base::config::CommonSettings`] of a node that opens a stream of messages.
 const SETTINGS: &str = "settings";
+/// gRPC metadata key of the `--peer-addr` of a node that opens a stream of messages.
+const ADDRESS: &str = "peer-addr";
 
 /// The connections to all peers.
 pub(crate) struct Peers {
     cluster: String,
     id: NodeId,
+    /// The metadata of each stream of messages that this node opens.
+    metadata: MetadataMap,
     runtime: Handle,
     inbox: NodeHandle,
     links: BTreeMap<NodeId, Link>,
@@ -88,11 +92,20 @@ impl Peers {
     pub(crate) fn connect(
         shared: Shared,
         inbox: NodeHandle,
+        own_address: &str,
         given: &BTreeMap<NodeId, String>,
         election_timeout: Duration,
     ) -> Result<Self, AddressError> {
         let identity = shared.look().identity.clone();
+        let settings = shared.look().settings.0.clone();
+        let mut metadata = MetadataMap::new();
+        for (key, text) in [(SETTINGS, &settings[..]), (ADDRESS, own_address)] {
+            if let Ok(value) = text.parse() {
+                metadata.insert(key, value);
+            }
+        }
         let mut peers = Self {
+            metadata,
             cluster: identity.cluster_text(),
             id: identity.node,
             runtime: Handle::current(),
@@ -113,8 +126,8 @@ impl Peers {
         let view = self.shared.look();
         let channel = view.authenticator.channel(address)?;
         let (queue, receiver) = mpsc::channel(QUEUE);
-        let (inbox, settings) = (self.inbox.clone(), view.settings.clone());
-        let messages = keep_sending(peer, channel.clone(), receiver, inbox, settings);
+        let (inbox, metadata) = (self.inbox.clone(), self.metadata.clone());
+        let messages = keep_sending(peer, channel.clone(), receiver, inbox, metadata);
         let (separate, shared) = (view.authenticator.channel(address)?, self.shared.clone());
         let keep_alives = keep_alive::send(peer, separate, shared, self.election_timeout);
         tokio::spawn(async {
@@ -137,24 +150,17 @@ impl Peers {
     /// the cluster's members.
     pub(crate) fn learn(&mut self, registry: &Registry) {
         self.links.retain(|&peer, _| !registry.is_removed(peer));
-        for (peer, member) in registry.members() {
+        let addresses = self.shared.look().addresses(registry);
+        for (peer, address) in addresses {
             let is_known = self
                 .links
                 .get(&peer)
-                .is_some_and(|link| link.address == member.peer_addr);
-            if peer == self.id
-                || is_known
-                || member.peer_addr.is_empty()
-                || self.given.contains(&peer)
-            {
+                .is_some_and(|link| link.address == address);
+            if peer == self.id || is_known || self.given.contains(&peer) {
                 continue;
             }
-            match self.link(peer, &member.peer_addr) {
-                Ok(()) => tracing::info!(
-                    peer,
-                    address = member.peer_addr,
-                    "learned the address of a peer"
-                ),
+            match self.link(peer, &address) {
+                Ok(()) => tracing::info!(peer, address, "learned the address of a peer"),
                 Err(error) => tracing::warn!(peer, %error, "the address of a peer cannot be used"),
             }
         }
@@ -234,16 +240,14 @@ async fn keep_sending(
     channel: Channel,
     mut queue: mpsc::Receiver<Queued>,
     inbox: NodeHandle,
-    settings: CommonSettings,
+    metadata: MetadataMap,
 ) {
     let lines = LogRateLimiter::default();
     while let Some(first) = queue.recv().await {
         let (stream, receiver) = mpsc::channel(STREAM_QUEUE);
         let mut client = client(channel.clone());
         let mut request = Request::new(ReceiverStream::new(receiver));
-        if let Ok(settings) = settings.0.parse() {
-            request.metadata_mut().insert(SETTINGS, settings);
-        }
+        *request.metadata_mut() = metadata.clone();
         let forward = async {
             let mut next = Some(first);
             while let Some((message, _place)) = next {
@@ -383,11 +387,14 @@ impl Service {
 /// The node that sends a stream of messages. Dropping this value tells the node's thread that the stream has ended.
 struct StreamSender<'a> {
     node: Option<NodeId>,
+    /// The sender's `--peer-addr`, if it has proved that it knows the token.
+    address: Option<Arc<str>>,
     inbox: &'a NodeHandle,
 }
 
 impl Drop for StreamSender<'_> {
     fn drop(&mut self) {
+        self.address = None;
         if let Some(node) = self.node {
             self.inbox.send(NodeRequest::Disconnected(node));
         }
@@ -458,15 +465,26 @@ impl Peer for Service {
     ) -> Result<Response<pb::End>, Status> {
         let connection = Arc::clone(Connection::of(request.extensions()));
         let mut settings = request.metadata().get(SETTINGS).cloned();
+        let address = request
+            .metadata()
+            .get(ADDRESS)
+            .filter(|_| connection.knows_token());
+        let address = address.and_then(|text| text.to_str().ok()).map(Arc::from);
         let mut stream = request.into_inner();
         let mut sender = StreamSender {
             node: None,
+            address,
             inbox: &self.inbox,
         };
         while let Some(message) = stream.message().await? {
             let bytes = message.encoded_len();
             let (from, message) = self.accept(message, &connection)?;
-            sender.node = Some(from);
+            if sender.node.replace(from).is_none()
+                && let Some(address) = &sender.address
+            {
+                self.shared.learn_address(from, address);
+                self.inbox.send(NodeRequest::Connected);
+            }
             if let Some(settings) = settings.take() {
                 self.compare_settings(from, settings.to_str().unwrap_or_default());
             }
@@ -537,7 +555,7 @@ mod tests {
     ) -> Peers {
         let mut state = crate::node::cluster_state::ClusterState::default();
         (state.identity.node, state.identity.places) = (1, places);
-        Peers::connect(Shared::new(state), inbox, given, Duration::from_secs(1)).unwrap()
+        Peers::connect(Shared::new(state), inbox, "", given, Duration::from_secs(1)).unwrap()
     }
 
     fn registry(places: &[(NodeId, &str)]) -> Registry {
@@ -570,6 +588,18 @@ mod tests {
             .collect();
         let expected = [(2, "127.0.0.1:2"), (3, "127.0.0.1:73"), (4, "127.0.0.1:74")];
         assert_eq!(links, expected);
+    }
+
+    #[tokio::test]
+    async fn open_stream_overrides_an_outdated_address() {
+        let mut peers = connect(NodeHandle::new().0, BTreeMap::new(), &BTreeMap::new());
+        let (stored, current) = (registry(&[(2, "127.0.0.1:2")]), Arc::from("127.0.0.1:72"));
+        peers.shared.learn_address(2, &current);
+        peers.learn(&stored);
+        assert_eq!(peers.links[&2].address, "127.0.0.1:72");
+        drop(current);
+        peers.learn(&stored);
+        assert_eq!(peers.links[&2].address, "127.0.0.1:2");
     }
 
     fn forward(attempt: u64, bytes: usize) -> PeerMessage {

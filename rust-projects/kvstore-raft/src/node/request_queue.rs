@@ -133,6 +133,8 @@ pub(crate) enum NodeRequest {
     Executed(replica::JobResult),
     /// A peer's message.
     Peer(NodeId, PeerMessage),
+    /// The start of a peer's stream of messages. The address of the peer may be new.
+    Connected,
     /// The end of a peer's stream of messages.
     Disconnected(NodeId),
     /// Asks the node to stop for a repair if the engine in use has found damage.

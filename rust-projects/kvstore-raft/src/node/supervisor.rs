@@ -87,6 +87,10 @@ impl Supervisor {
         let peers = Peers::connect(
             shared.clone(),
             inbox.clone(),
+            self.settings
+                .member
+                .as_ref()
+                .map_or("", |own| &own.peer_addr),
             &config.peers(),
             config.election_timeout,
         )?;
@@ -168,8 +172,7 @@ impl Supervisor {
     fn peers(&self) -> BTreeMap<NodeId, PeerClient<Channel>> {
         let view = self.shared.look();
         let mut addresses = view.identity.places.clone();
-        let announced = view.registry.members();
-        addresses.extend(announced.map(|(node, member)| (node, member.peer_addr.clone())));
+        addresses.extend(view.addresses(&view.registry));
         addresses.extend(self.config.peers());
         addresses.retain(|&node, _| node != self.config.id && !view.registry.is_removed(node));
         let connect = |(node, address): (NodeId, String)| {

@@ -269,6 +269,7 @@ impl Node {
                     answer.tell(Answer::Replies(replies));
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
+                NodeRequest::Connected => self.peers.learn(self.replica.machine().registry()),
                 NodeRequest::Disconnected(peer) => self.disconnected(peer)?,
                 NodeRequest::CheckDamage => check_damage(&self.states)?,
                 NodeRequest::NoSpaceForSnapshot(index) => self.require_entry(index)?,
@@ -314,6 +315,7 @@ impl Node {
     }
 
     fn disconnected(&mut self, peer: NodeId) -> Result<(), NodeError> {
+        self.peers.learn(self.replica.machine().registry());
         let now = self.started.elapsed();
         self.replica.observe(peer, now, Liveness::Disconnected);
         self.step(Event::Tick)
