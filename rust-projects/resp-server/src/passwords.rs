@@ -2,7 +2,8 @@
 //!
 //! After a few wrong passwords from an IP address, the server waits before it checks each further password from this address. It waits before the
 //! check, and also for the right password: otherwise a client could take a missing reply as "wrong", and try again on a new connection. The delay is
-//! limited, so wrong passwords never lock out a client that knows the right one.
+//! limited, so wrong passwords alone never lock out a client that knows the right one. At the limit of connections, a new connection can replace one
+//! that waits, whatever its password is: otherwise the server would reveal the right password without the delay.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

@@ -175,10 +175,22 @@ fn copy_of_a_value_that_is_not_applied_yet_needs_room() {
 
 #[test]
 fn deletion_after_a_restart_makes_room_for_an_entry() {
-    for deletion in ["DEL large", "FLUSHALL"] {
-        let (mut cluster, _) = with_small_disk(|_| {});
+    let latest: fn(&mut Settings) = |_| {};
+    let old: fn(&mut Settings) = |settings| {
+        settings.member = Some(replica::Member {
+            version: "0.1.0".to_owned(),
+            format: replica::FORMAT,
+            ..replica::Member::default()
+        });
+    };
+    for (deletion, release) in [
+        ("DEL large", latest),
+        ("FLUSHALL", latest),
+        ("FLUSHALL", old),
+    ] {
+        let (mut cluster, _) = with_small_disk(release);
         cluster.write(1, &set(100_000));
-        cluster.restart(1, |_| {});
+        cluster.restart(1, release);
         measure(&mut cluster, &[1], AMPLE);
         cluster.pass(2000);
         let client = cluster.write(1, deletion);
