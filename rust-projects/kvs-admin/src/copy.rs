@@ -3,7 +3,7 @@
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::fs::OpenOptionsExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use storage::file::{FileSystem, PartialDir, RealFs};
 use storage::kvs;
@@ -56,15 +56,9 @@ pub(crate) fn publish(partial: &Path, to: &Path) -> Result<(), Failure> {
     Ok(RealFs.sync_dir(parent.unwrap_or(Path::new(".")))?)
 }
 
-/// Copies the files of a data directory and verifies the copy. Returns the number of files and bytes.
+/// Copies the files of a data directory, then verifies and seals the copy. Returns the number of files and bytes.
 fn fill(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
-    let mut paths = RealFs.list(from)?;
-    paths.retain(|path| is_data(path));
-    let mut total = 0;
-    for path in &paths {
-        let metadata = fs::metadata(path).map_err(Failure::io("inspect", path))?;
-        total += metadata.len();
-    }
+    let (paths, total) = data_files(from)?;
     let mut line = Line::new("copy:");
     let mut done = 0;
     for path in &paths {
@@ -84,7 +78,20 @@ fn fill(from: &Path, to: &Path) -> Result<(usize, u64), Failure> {
             findings: report.findings.len(),
         });
     }
-    Ok((paths.len(), total))
+    kvs::seal_copy(&report, &RealFs)?;
+    data_files(to).map(|(paths, bytes)| (paths.len(), bytes))
+}
+
+/// Returns the files that belong in a copy of `dir`, and their total size in bytes.
+fn data_files(dir: &Path) -> Result<(Vec<PathBuf>, u64), Failure> {
+    let mut paths = RealFs.list(dir)?;
+    paths.retain(|path| is_data(path));
+    let mut total = 0;
+    for path in &paths {
+        let metadata = fs::metadata(path).map_err(Failure::io("inspect", path))?;
+        total += metadata.len();
+    }
+    Ok((paths, total))
 }
 
 fn is_data(path: &Path) -> bool {

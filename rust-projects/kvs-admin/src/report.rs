@@ -228,10 +228,23 @@ pub(crate) struct Repaired {
     findings: Vec<Finding>,
     actions: Vec<Step>,
     dropped: Vec<Finding>,
+    restored_records: u64,
+    removed_keys: Vec<RemovedKey>,
+}
+
+#[derive(Debug, Serialize)]
+struct RemovedKey {
+    database: u8,
+    /// The key, with escape sequences for bytes that are not printable ASCII.
+    key: String,
 }
 
 impl Repaired {
-    pub(crate) fn new(report: &RepairReport, dry_run: bool) -> Self {
+    pub(crate) fn new(
+        report: &RepairReport,
+        keys: &commands::keyspace::Repair,
+        dry_run: bool,
+    ) -> Self {
         Self {
             dir: text(&report.before.dir),
             dry_run,
@@ -239,6 +252,13 @@ impl Repaired {
             findings: report.before.findings.iter().map(Finding::from).collect(),
             actions: report.actions.iter().map(Step::from).collect(),
             dropped: report.dropped().map(Finding::from).collect(),
+            restored_records: keys.restored_records,
+            removed_keys: Vec::from_iter(keys.removed_keys.iter().map(|(database, key)| {
+                RemovedKey {
+                    database: database.number(),
+                    key: key.escape_ascii().to_string(),
+                }
+            })),
         }
     }
 }
@@ -251,8 +271,17 @@ impl fmt::Display for Repaired {
         for action in &self.actions {
             writeln!(f, "{action}")?;
         }
+        if self.restored_records > 0 {
+            writeln!(f, "restored internal records: {}", self.restored_records)?;
+        }
+        for RemovedKey { database, key } in &self.removed_keys {
+            writeln!(
+                f,
+                "removed  key \"{key}\" of database {database}: its value was mixed with that of another key"
+            )?;
+        }
         let verb = if self.dry_run { "would be" } else { "was" };
-        if self.actions.is_empty() {
+        if self.actions.is_empty() && self.restored_records == 0 && self.removed_keys.is_empty() {
             return writeln!(f, "{}: nothing to do", self.dir);
         }
         for dropped in &self.dropped {

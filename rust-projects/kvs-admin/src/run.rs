@@ -4,6 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
 
+use commands::keyspace;
 use storage::file::{FileSystem, RealFs};
 use storage::kvs::{self, LogEngine, Options};
 
@@ -82,8 +83,21 @@ fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
         false => kvs::repair(dir, &files, &mut show)?,
     };
     drop(line);
-    report::print(&Repaired::new(&done, plan), json)?;
+    // Also check the keys of a sound directory, because an earlier repair may have been interrupted here.
+    let keys = if plan {
+        keyspace::Repair::default()
+    } else {
+        repair_keys(dir).map_err(Failure::KeysNotRepaired)?
+    };
+    report::print(&Repaired::new(&done, &keys, plan), json)?;
     Ok(exit_code(!plan || done.before.is_sound()))
+}
+
+fn repair_keys(dir: &Path) -> commands::Result<keyspace::Repair> {
+    let engine = LogEngine::open(dir, options())?;
+    let repair = keyspace::repair(&engine)?;
+    engine.close()?;
+    Ok(repair)
 }
 
 fn exit_code(is_sound: bool) -> ExitCode {
@@ -100,15 +114,18 @@ fn stats(dir: &Path, json: bool) -> Result<(), Failure> {
     report::print(&figures, json)
 }
 
-/// Opens the engine in an existing data directory. New files that the engine creates are small, and the engine starts
-/// no background work.
+/// Opens the engine in an existing data directory.
 pub(crate) fn open(dir: &Path) -> Result<LogEngine, Failure> {
     require_data(dir)?;
-    let options = Options {
+    LogEngine::open(dir, options()).map_err(Failure::of(dir))
+}
+
+/// Returns options with which the engine creates small files, and starts no background work.
+fn options() -> Options {
+    Options {
         background: false,
         ..Options::small()
-    };
-    LogEngine::open(dir, options).map_err(Failure::of(dir))
+    }
 }
 
 /// Refuses a directory without data: opening it would create a new, empty store.
@@ -129,13 +146,9 @@ pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
     }
 }
 
-/// Refuses the directory of a node's state machine. After a repair or restore, the node would serve old values.
+/// Refuses the data of a node. After a repair or restore, the node would serve old values.
 pub(crate) fn refuse_node_state(dir: &Path) -> Result<(), Failure> {
-    let is_state = |dir: &Path| {
-        let name = dir.file_name().unwrap_or_default().to_string_lossy();
-        name.starts_with("state") && dir.with_file_name("NODE").exists()
-    };
-    match is_state(dir) || dir.canonicalize().is_ok_and(|dir| is_state(&dir)) {
+    match storage::belongs_to_node(dir) {
         true => Err(Failure::NodeState(dir.to_owned())),
         false => Ok(()),
     }

@@ -158,6 +158,19 @@ fn repair_removes_the_damage_that_verify_reports() {
 }
 
 #[test]
+fn repair_restores_a_lost_internal_record() {
+    let data = data();
+    let entry = [&b"e"[..], &1_u64.to_be_bytes(), b"past"].concat();
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    engine.write(Batch::new().delete(entry.clone())).unwrap();
+    engine.close().unwrap();
+    let output = run(&["repair", "--json", &data.dir]);
+    assert_eq!(json(&output)["restored_records"], 1);
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    assert!(engine.contains(&entry).unwrap());
+}
+
+#[test]
 fn dump_contains_keys_and_values_as_clients_see_them() {
     let data = data();
     let output = run(&["dump", &data.dir]);
@@ -216,7 +229,7 @@ fn a_backup_restores_to_the_same_data() {
     fs::create_dir(&restored).unwrap();
     let output = run(&["restore", &backup, &restored, "--json"]);
     assert_code(&output, 0);
-    assert_eq!(json(&output)["files"], 4);
+    assert_eq!(json(&output)["files"], 5);
     let engine = LogEngine::open(Path::new(&restored), options()).unwrap();
     assert_eq!(get(&engine, "greeting").as_deref(), Some("hello"));
     drop(engine);
@@ -226,6 +239,18 @@ fn a_backup_restores_to_the_same_data() {
     let output = run(&["restore", &data.path("new"), &backup]);
     assert_code(&output, 2);
     assert!(stderr(&output).contains("restore BACKUP DIR"), "{output:?}");
+}
+
+#[test]
+fn backup_whose_end_is_cut_off_is_not_restored() {
+    let data = data();
+    let backup = data.path("backup");
+    assert_code(&run(&["backup", &data.dir, &backup]), 0);
+    let segment = data.path("backup/0000000001.segment");
+    let bytes = fs::read(&segment).unwrap();
+    fs::write(&segment, &bytes[..bytes.len() / 3]).unwrap();
+    assert_code(&run(&["verify", &backup]), 1);
+    assert_code(&run(&["restore", &backup, &data.path("restored")]), 1);
 }
 
 #[test]

@@ -101,6 +101,17 @@ impl fmt::Display for Owner {
     }
 }
 
+/// Returns whether `dir` is the data directory of a `kvs-node`, or the directory of its state machine. No other program
+/// may change these, because the node would then serve other values than the rest of its cluster.
+pub fn belongs_to_node(dir: &Path) -> bool {
+    let is_of_node = |dir: &Path| {
+        let name = dir.file_name().unwrap_or_default().to_string_lossy();
+        dir.join("NODE").is_file()
+            || (name.starts_with("state") && dir.with_file_name("NODE").is_file())
+    };
+    is_of_node(dir) || dir.canonicalize().is_ok_and(|dir| is_of_node(&dir))
+}
+
 /// The content of a directory's identity file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Identity {

@@ -38,7 +38,7 @@ pub use engine::{
 pub use error::{Error, Result};
 pub use fjall_engine::FjallEngine;
 pub use flush::flatten;
-pub use identity::{EngineKind, Identity, Owner};
+pub use identity::{EngineKind, Identity, Owner, belongs_to_node};
 pub use memory::MemoryEngine;
 pub use range::KeyRange;
 pub use sled_engine::SledEngine;

@@ -500,6 +500,58 @@ fn repair_of_the_last_segment_does_not_change_checkpoints() {
     assert_eq!(open(&fs).unwrap().get(b"after").unwrap().unwrap(), "repair");
 }
 
+/// Checks that `verify` calls the directory damaged after any change or cut of the segment with its newest data.
+fn check_end_is_protected(fs: &FaultFs, dir: &Path) {
+    let verify = |fs: &FaultFs| kvs::verify(dir, fs, &mut |_| ()).unwrap();
+    let report = verify(fs);
+    assert_eq!(report.findings, []);
+    let has_batches =
+        |found: &&SegmentReport| found.kind == Some(SegmentKind::Log) && found.records > 0;
+    let last = report.segments.iter().rfind(has_batches).unwrap();
+    for at in 0..last.bytes {
+        let [flipped, cut] = [fs.fork(), fs.fork()];
+        flipped.flip_bit(&last.path, at, 0);
+        assert!(!verify(&flipped).is_sound(), "changed bit at {at}");
+        cut.tamper(&last.path, |bytes| bytes.truncate(at as usize));
+        assert!(!verify(&cut).is_sound(), "cut at {at}");
+    }
+}
+
+#[test]
+fn damage_at_the_end_of_a_checkpoint_is_not_a_torn_tail() {
+    let fs = sample(false);
+    let backup = Path::new("/backup");
+    open(&fs).unwrap().checkpoint(backup).unwrap();
+    check_end_is_protected(&fs, backup);
+}
+
+#[test]
+fn damage_at_the_end_of_a_sealed_copy_is_not_a_torn_tail() {
+    for (is_closed, torn_bytes) in [(true, 0), (false, 0), (false, 50)] {
+        let fs = sample(is_closed);
+        fs.tamper(&tail(&fs), |bytes| bytes.extend(vec![7; torn_bytes]));
+        let expected = pairs(&fs);
+        let seal = || {
+            kvs::seal_copy(&verify(&fs).unwrap(), &fs).unwrap();
+            segments(&fs)
+        };
+        assert_eq!(seal(), seal(), "a copy of a copy needs no further segment");
+        check_end_is_protected(&fs, Path::new(DIR));
+        assert_eq!(pairs(&fs), expected);
+    }
+}
+
+#[test]
+fn checkpoint_contains_an_open_segment_that_was_deleted() {
+    let fs = sample(true);
+    let engine = open(&fs).unwrap();
+    fs.remove(&segments(&fs)[0]).unwrap();
+    let backup = Path::new("/backup");
+    engine.checkpoint(backup).unwrap();
+    let copy = LogEngine::open(backup, options(&fs)).unwrap();
+    assert_eq!(content(&copy), content(&engine));
+}
+
 #[test]
 fn repair_interrupted_at_any_operation_can_be_repeated() {
     let sample = sample(true);

@@ -26,7 +26,7 @@ const PAGE_BYTES: usize = 8 << 10;
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Chunks {
     database: Database,
-    id: u64,
+    pub(super) id: u64,
     /// Length of the value in bytes.
     pub(super) len: usize,
     /// Total length of the chunks in bytes. It is less than `len` if the value has gaps.
@@ -41,7 +41,7 @@ impl Chunks {
         payload: &Bytes,
         batch: &mut Batch,
     ) -> Result<Self> {
-        let id = reader.get(NEXT_ID_KEY)?.map_or(0, |id| last_number(&id));
+        let id = next_id(reader)?;
         batch.put(NEXT_ID_KEY, (id + 1).to_be_bytes().to_vec());
         let mut chunks = Self {
             database,
@@ -193,6 +193,17 @@ impl Chunks {
         let [id, offset] = [self.id, offset as u64].map(u64::to_be_bytes);
         self.database.engine_key(Column::Chunks, &id, &offset)
     }
+}
+
+pub(super) fn next_id(reader: &dyn Reader) -> Result<u64> {
+    Ok(reader.get(NEXT_ID_KEY)?.map_or(0, |id| last_number(&id)))
+}
+
+/// Returns the highest id of the chunks in `database`.
+pub(super) fn last_id(reader: &dyn Reader, database: Database) -> Result<Option<u64>> {
+    let mut keys = reader.scan_keys(&database.range(Column::Chunks), Direction::Reverse);
+    let last = keys.next().transpose()?;
+    Ok(last.and_then(|key| key.slice(1..).try_get_u64().ok()))
 }
 
 fn offset_of(chunk_key: &[u8]) -> usize {

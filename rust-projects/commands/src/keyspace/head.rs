@@ -112,9 +112,14 @@ impl Head {
         } else {
             reader.get(&database.value_key(key))?
         };
-        let Some(envelope) = envelope else {
-            return Ok(None);
-        };
+        envelope
+            .map(|envelope| Self::decode(database, key, envelope))
+            .transpose()
+    }
+
+    /// Decodes the head of `key`. Only error messages use `key`.
+    #[inline]
+    pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
         let len = envelope.len();
         let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS)?;
         let content = if flags & FLAG_CHUNKS == 0 {
@@ -123,10 +128,10 @@ impl Head {
             let chunks = Chunks::decode(database, &value.payload);
             Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)
         };
-        Ok(Some(Self {
+        Ok(Self {
             expires_at_ms: value.expires_at_ms,
             content,
-        }))
+        })
     }
 
     pub(super) fn encode(&self) -> Bytes {

@@ -30,6 +30,7 @@
 mod chunks;
 mod database;
 mod head;
+mod repair;
 mod slot;
 mod sweep;
 
@@ -40,6 +41,7 @@ pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use head::{Content, Head};
 pub use head::{Value, encode, expiry_in};
+pub use repair::{Repair, repair};
 pub(crate) use slot::Slot;
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 pub use sweep::{Swept, count_due, expire_due, next_expiry};

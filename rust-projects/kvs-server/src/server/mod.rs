@@ -50,6 +50,11 @@ pub enum ServerError {
     /// The engine can't be opened or closed.
     #[error(transparent)]
     Storage(#[from] storage::Error),
+    /// The data directory belongs to a node of a cluster.
+    #[error(
+        "{} belongs to a node of a cluster: start it with kvs-node, or pass another --data-dir", .0.display()
+    )]
+    NodeDirectory(std::path::PathBuf),
     /// The limit on open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),
@@ -91,6 +96,10 @@ struct Shared {
 /// # Errors
 /// [`ServerError`] if the server can't start, or can't make all data durable when it stops.
 pub fn run(config: Config) -> Result<(), ServerError> {
+    let has_files = config.engine != Some(storage::EngineKind::Memory);
+    if has_files && storage::belongs_to_node(&config.data_dir) {
+        return Err(ServerError::NodeDirectory(config.data_dir));
+    }
     let config = fit_resources(config)?;
     storage::file::RealFs.wait_until_unlocked(&config.data_dir, || {
         tracing::info!("waiting for another process to release the data directory");

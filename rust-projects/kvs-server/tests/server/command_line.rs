@@ -192,3 +192,19 @@ fn client_reports_that_no_server_is_running() {
     assert_eq!(output.status.code(), Some(1));
     assert!(stderr(&output).contains(&addr), "{}", stderr(&output));
 }
+
+#[test]
+fn server_refuses_the_directories_of_a_node() {
+    let node = tempfile::tempdir().unwrap();
+    let state = node.path().join("state");
+    std::fs::create_dir(&state).unwrap();
+    std::fs::write(node.path().join("NODE"), "").unwrap();
+    // A server that accepts the directory fails at this address, and does not run forever.
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = taken.local_addr().unwrap().to_string();
+    for dir in [node.path(), &state] {
+        let output = server(&["--addr", &addr, "--data-dir", dir.to_str().unwrap()]);
+        assert_eq!(output.status.code(), Some(1));
+        assert!(stderr(&output).contains("kvs-node"), "{output:?}");
+    }
+}

@@ -69,6 +69,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+pub use checkpoint::seal_copy;
 #[doc(hidden)]
 pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
