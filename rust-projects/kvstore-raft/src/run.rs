@@ -96,6 +96,7 @@ impl RunError {
                 BootstrapError::Token(_)
                 | BootstrapError::TokenNeeded
                 | BootstrapError::NewTokenNeeded
+                | BootstrapError::NoData { .. }
                 | BootstrapError::ShortToken,
             ) => 2,
             Self::Node(NodeError::PeerAddress(_)) => 1,

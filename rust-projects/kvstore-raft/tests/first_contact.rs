@@ -46,6 +46,15 @@ fn node_without_its_log_does_not_start() {
 }
 
 #[test]
+fn only_node_1_creates_a_cluster_of_one_node() {
+    let place = place(2, 0);
+    let status = place.start(2).wait().unwrap();
+    assert_eq!(status.code(), Some(2));
+    place.logs(2, "check --data-dir");
+    assert!(!place.data_dir(2).exists());
+}
+
+#[test]
 fn kvs_node_refuses_a_data_directory_of_kvs_server() {
     let place = place(1, 1);
     std::fs::create_dir(place.data_dir(1)).unwrap();
@@ -57,22 +66,29 @@ fn kvs_node_refuses_a_data_directory_of_kvs_server() {
 
 #[test]
 fn join_refuses_the_directory_of_another_cluster() {
-    let place = place(2, 0);
-    let mut nodes = [1, 2].map(|id| place.start(id));
-    for id in [1, 2] {
-        place.ask(id, &["SET", "key", "value"]);
-    }
+    let [place, other] = [place(1, 1), place(1, 1)];
+    let mut nodes = [&place, &other].map(|place| {
+        let node = place.start(1);
+        place.ask(1, &["SET", "key", "value"]);
+        node
+    });
     // The other cluster is running in the first round, and stopped in the second.
     for node in &mut nodes {
         node.kill();
         let (code, said) = place.refusal(&[
-            format!("--join={}", place.peer_addr(2)),
-            format!("--token-file={}", place.token_file(2).display()),
+            format!("--join={}", other.peer_addr(1)),
+            format!("--token-file={}", other.token_file(1).display()),
         ]);
         assert_eq!(code, Some(4));
         assert!(said.contains("use an empty --data-dir"), "{said}");
     }
-    let _node = place.join(1, 2, &place.token_file(1), &[]);
+    let _node = place.start_with(
+        1,
+        &[
+            format!("--join={}", other.peer_addr(1)),
+            format!("--token-file={}", place.token_file(1).display()),
+        ],
+    );
     place.ask(1, &["GET", "key"]);
 }
 

@@ -60,6 +60,11 @@ pub(crate) async fn bootstrap_or_join(
                 token,
             )
         }
+        // This is more likely a member that has lost its directory. As a new cluster, it would serve an empty store on its old address.
+        (true, None) if config.peers.is_empty() && config.id != 1 => {
+            let (dir, id) = (config.data_dir.clone(), config.id);
+            return Err(BootstrapError::NoData { dir, id });
+        }
         (true, None) => {
             let token = match given {
                 Some(token) => token,

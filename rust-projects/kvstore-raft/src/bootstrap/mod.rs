@@ -29,6 +29,16 @@ pub enum BootstrapError {
         "the token in --token-file has fewer than {MIN_TOKEN_CHARS} characters: create a random one with `{CREATE_TOKEN}`"
     )]
     ShortToken,
+    /// A node other than node 1 has no data, and neither `--peer` nor `--join`.
+    #[error(
+        "{} contains no data of node {id}: check --data-dir, and that its disk is mounted. A new node needs --peer or --join; a new cluster of one node needs --id 1", dir.display()
+    )]
+    NoData {
+        /// The data directory.
+        dir: std::path::PathBuf,
+        /// The number of the node.
+        id: u64,
+    },
     /// The cluster, or one of its initial members, refuses this node.
     #[error("{0}")]
     Refused(String),
@@ -58,7 +68,10 @@ impl BootstrapError {
             Self::Join(error) => {
                 !matches!(error, AdminError::Cut { .. } | AdminError::Other { .. })
             }
-            other => matches!(other, Self::NewTokenNeeded | Self::ShortToken),
+            other => matches!(
+                other,
+                Self::NewTokenNeeded | Self::ShortToken | Self::NoData { .. }
+            ),
         }
     }
 }
