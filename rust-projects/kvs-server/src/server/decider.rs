@@ -66,9 +66,11 @@ impl Executor {
             has_memory_limit: memory_limit.is_some(),
             evicted_keys: Arc::default(),
             limits: Limits {
-                value_bytes: engine_limits
-                    .value_bytes
-                    .min(config.max_value_bytes + keyspace::VALUE_OVERHEAD_BYTES),
+                // SETRANGE and APPEND must not build a value that is too long for a reply.
+                value_bytes: engine_limits.value_bytes.min(
+                    config.max_value_bytes.min(config.max_message_bytes())
+                        + keyspace::VALUE_OVERHEAD_BYTES,
+                ),
                 batch_bytes: engine_limits
                     .batch_bytes
                     .min(config.clients.client_memory_bytes()),

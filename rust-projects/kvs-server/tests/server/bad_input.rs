@@ -239,6 +239,14 @@ fn size_of_a_reply_with_many_values_is_limited() {
 }
 
 #[test]
+fn value_cannot_grow_beyond_the_limit_on_a_reply() {
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "126"]);
+    let mut raw = server.raw();
+    raw.send(b"SETRANGE k 67108863 x\r\nAPPEND k y\r\n");
+    raw.expect(b":67108864\r\n-ERR string exceeds maximum allowed size");
+}
+
+#[test]
 fn ten_thousand_idle_connections_take_little_memory() {
     const CONNECTIONS: usize = 10_000;
     const BYTES_EACH: u64 = 10 << 10;
