@@ -17,7 +17,11 @@ pub(crate) fn print(report: &(impl Serialize + fmt::Display), json: bool) -> Res
         false => report.to_string(),
     };
     let written = writeln!(std::io::stdout(), "{}", text.trim_end());
-    written.map_err(Failure::Output)
+    match written.map_err(Failure::Output) {
+        // The command continues, so that its exit code still shows the result.
+        Err(failure) if failure.is_closed_pipe() => Ok(()),
+        written => written,
+    }
 }
 
 /// Converts a path to text, because JSON can't contain paths that are not UTF-8.

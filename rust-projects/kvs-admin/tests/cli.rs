@@ -286,6 +286,25 @@ fn failed_copy_into_an_existing_directory_can_be_repeated() {
 }
 
 #[test]
+fn engine_refuses_the_target_of_an_interrupted_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("copy.partial")).unwrap();
+    let error = LogEngine::open(dir.path(), options()).unwrap_err();
+    assert!(error.to_string().contains("incomplete copy"), "{error}");
+}
+
+#[test]
+fn verify_reports_damage_even_if_its_output_is_closed() {
+    let data = data();
+    data.flip_bit(70);
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
+    let output = verify.args(["verify", &data.dir]).stdout(writer).output();
+    assert_code(&output.unwrap(), 1);
+}
+
+#[test]
 fn a_damaged_directory_is_not_backed_up() {
     let data = data();
     data.flip_bit(70);

@@ -55,6 +55,14 @@ fn only_node_1_creates_a_cluster_of_one_node() {
 }
 
 #[test]
+fn node_refuses_the_target_of_an_interrupted_restore() {
+    let place = place(1, 1);
+    fs::create_dir_all(place.data_dir(1).join("copy.partial")).unwrap();
+    let (_, said) = place.refusal(&[]);
+    assert!(said.contains("restore the backup again"), "{said}");
+}
+
+#[test]
 fn kvs_node_refuses_a_data_directory_of_kvs_server() {
     let place = place(1, 1);
     std::fs::create_dir(place.data_dir(1)).unwrap();

@@ -2,7 +2,8 @@
 //!
 //! After a few wrong passwords from an IP address, the server waits before it checks each further password from this address. It waits before the
 //! check, and also for the right password: otherwise a client could take a missing reply as "wrong", and try again on a new connection. The delay is
-//! limited, so wrong passwords never lock out a client that knows the right one.
+//! limited, so a client that knows the right password still gets in, unless new connections take its place while it waits. Protecting only the
+//! connections with the right password would reveal the result before the delay ends.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};

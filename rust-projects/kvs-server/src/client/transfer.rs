@@ -310,8 +310,9 @@ pub(super) fn fetch(
         rest = later;
         for key in group {
             server.send(&[b"MULTI"])?;
-            server.send(&[b"GET", key])?;
+            // GET comes last, because a node refuses the commands that follow a very long reply.
             server.send(&[b"PEXPIRETIME", key])?;
+            server.send(&[b"GET", key])?;
             server.send(&[b"EXEC"])?;
         }
         for key in group {
@@ -338,14 +339,14 @@ fn receive_pair(
         return Err(unexpected(&reply));
     };
     match &parts[..] {
-        [Reply::Bulk(value), Reply::Integer(at)] => Ok(Some(Pair {
+        [Reply::Integer(at), Reply::Bulk(value)] => Ok(Some(Pair {
             database,
             key: key.to_vec(),
             value: value.to_vec(),
             // The reply -1 means that the key has no expiry.
             expires_at_ms: u64::try_from(*at).ok(),
         })),
-        [Reply::Null, Reply::Integer(_)] => Ok(None),
+        [Reply::Integer(_), Reply::Null] => Ok(None),
         _ => Err(unexpected(&reply)),
     }
 }

@@ -89,6 +89,7 @@ impl Identity {
             if storage::Identity::read(&RealFs, dir)?.is_some() {
                 return Err(DataDirError::ServerData(dir.clone()));
             }
+            storage::file::refuse_partial_copy(&RealFs, dir)?;
             // The identity is written before the log is created. So if there is a log, the identity was lost.
             if RealFs.exists(&log_dir(dir))? {
                 return Err(DataDirError::NoIdentity(dir.clone()));

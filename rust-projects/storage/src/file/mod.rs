@@ -12,7 +12,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-pub use partial_dir::{PartialDir, partial_path};
+pub use partial_dir::{PartialDir, partial_path, refuse_partial_copy};
 pub use real::RealFs;
 
 use crate::Result;

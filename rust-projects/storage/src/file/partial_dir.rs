@@ -8,6 +8,21 @@ use std::path::{Path, PathBuf};
 use super::{DirLock, FileSystem, RealFs};
 use crate::{Error, Result};
 
+/// Name of the temporary directory inside a target that exists.
+const INNER_NAME: &str = "copy.partial";
+
+/// Checks that a directory without an identity is new, and not the target of an interrupted copy.
+///
+/// # Errors
+/// The directory contains an incomplete copy; I/O errors.
+pub fn refuse_partial_copy(files: &dyn FileSystem, dir: &Path) -> Result<()> {
+    if !files.exists(&dir.join(INNER_NAME))? {
+        return Ok(());
+    }
+    let why = "it contains an incomplete copy; empty it, and restore the backup again";
+    Err(Error::io("open", dir, io::Error::other(why)))
+}
+
 /// Returns the temporary path of a file or directory. It is next to `target`, so that it can be renamed.
 pub fn partial_path(target: &Path) -> PathBuf {
     let mut name = target.file_name().unwrap_or_default().to_owned();
@@ -37,7 +52,7 @@ impl PartialDir {
             std::path::absolute(target).map_err(|source| Error::io("find", target, source))?;
         let exists = RealFs.exists(&target)?;
         let path = match exists {
-            true => target.join("copy.partial"),
+            true => target.join(INNER_NAME),
             false => partial_path(&target),
         };
         if RealFs.exists(&path)? {

@@ -262,6 +262,9 @@ fn claim(files: &dyn FileSystem, dir: &Path) -> Result<()> {
             "the file is missing, but the directory has segments: it may be an incomplete copy";
         return Err(Error::corrupt(&Identity::path(dir), 0, what));
     }
+    if is_new {
+        crate::file::refuse_partial_copy(files, dir)?;
+    }
     IDENTITY.claim(files, dir)
 }
 
