@@ -158,6 +158,19 @@ fn repair_removes_the_damage_that_verify_reports() {
 }
 
 #[test]
+fn repair_restores_a_lost_internal_record() {
+    let data = data();
+    let entry = [&b"e"[..], &1_u64.to_be_bytes(), b"past"].concat();
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    engine.write(Batch::new().delete(entry.clone())).unwrap();
+    engine.close().unwrap();
+    let output = run(&["repair", "--json", &data.dir]);
+    assert_eq!(json(&output)["restored_records"], 1);
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    assert!(engine.contains(&entry).unwrap());
+}
+
+#[test]
 fn dump_contains_keys_and_values_as_clients_see_them() {
     let data = data();
     let output = run(&["dump", &data.dir]);
@@ -216,7 +229,7 @@ fn a_backup_restores_to_the_same_data() {
     fs::create_dir(&restored).unwrap();
     let output = run(&["restore", &backup, &restored, "--json"]);
     assert_code(&output, 0);
-    assert_eq!(json(&output)["files"], 4);
+    assert_eq!(json(&output)["files"], 5);
     let engine = LogEngine::open(Path::new(&restored), options()).unwrap();
     assert_eq!(get(&engine, "greeting").as_deref(), Some("hello"));
     drop(engine);
@@ -226,6 +239,18 @@ fn a_backup_restores_to_the_same_data() {
     let output = run(&["restore", &data.path("new"), &backup]);
     assert_code(&output, 2);
     assert!(stderr(&output).contains("restore BACKUP DIR"), "{output:?}");
+}
+
+#[test]
+fn backup_whose_end_is_cut_off_is_not_restored() {
+    let data = data();
+    let backup = data.path("backup");
+    assert_code(&run(&["backup", &data.dir, &backup]), 0);
+    let segment = data.path("backup/0000000001.segment");
+    let bytes = fs::read(&segment).unwrap();
+    fs::write(&segment, &bytes[..bytes.len() / 3]).unwrap();
+    assert_code(&run(&["verify", &backup]), 1);
+    assert_code(&run(&["restore", &backup, &data.path("restored")]), 1);
 }
 
 #[test]
@@ -258,6 +283,25 @@ fn failed_copy_into_an_existing_directory_can_be_repeated() {
         data.flip_bit(70);
         assert_code(&run(&["backup", &data.dir, &backup]), code);
     }
+}
+
+#[test]
+fn engine_refuses_the_target_of_an_interrupted_restore() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("copy.partial")).unwrap();
+    let error = LogEngine::open(dir.path(), options()).unwrap_err();
+    assert!(error.to_string().contains("incomplete copy"), "{error}");
+}
+
+#[test]
+fn verify_reports_damage_even_if_its_output_is_closed() {
+    let data = data();
+    data.flip_bit(70);
+    let (reader, writer) = std::io::pipe().unwrap();
+    drop(reader);
+    let mut verify = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
+    let output = verify.args(["verify", &data.dir]).stdout(writer).output();
+    assert_code(&output.unwrap(), 1);
 }
 
 #[test]

@@ -69,6 +69,7 @@ use std::time::Instant;
 
 use bytes::Bytes;
 
+pub use checkpoint::seal_copy;
 #[doc(hidden)]
 pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
@@ -260,6 +261,9 @@ fn claim(files: &dyn FileSystem, dir: &Path) -> Result<()> {
         let what =
             "the file is missing, but the directory has segments: it may be an incomplete copy";
         return Err(Error::corrupt(&Identity::path(dir), 0, what));
+    }
+    if is_new {
+        crate::file::refuse_partial_copy(files, dir)?;
     }
     IDENTITY.claim(files, dir)
 }
