@@ -327,6 +327,29 @@ async fn tikv_clients_do_not_get_around_the_password() {
     ask().await.unwrap();
 }
 
+#[test]
+fn stranger_gets_few_http2_streams_and_short_headers() {
+    let (place, _nodes) = guarded(1);
+    let mut stream = until("the node listens", || {
+        TcpStream::connect(place.peer_addr(1)).ok()
+    });
+    stream
+        .write_all(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n")
+        .unwrap();
+    // The first frame has the settings. Each has an id of two bytes and a value of four bytes.
+    let mut header = [0; 9];
+    stream.read_exact(&mut header).unwrap();
+    let mut settings = vec![0; header[2].into()];
+    stream.read_exact(&mut settings).unwrap();
+    let (max_streams, max_header_bytes) = ([0, 3, 0, 0, 0, 4], [0, 6, 0, 0, 16, 0]);
+    for expected in [max_streams, max_header_bytes] {
+        assert!(
+            settings.chunks(6).any(|setting| setting == expected),
+            "{settings:?}"
+        );
+    }
+}
+
 #[tokio::test]
 async fn http2_refusal_has_an_empty_body() {
     let place = place(1, 1);

@@ -10,8 +10,8 @@
 //!
 //! # Limits
 //!
-//! It trusts the request about the outcome of the transaction: send [`crate::CheckStatus`] first. Only [`ResolveRolledBack`] checks the primaries
-//! itself.
+//! It trusts a request that says that the transaction is committed: send [`crate::CheckStatus`] first. Only [`ResolveRolledBack`] keeps the locks
+//! of an undecided transaction.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +22,7 @@ use storage::{Direction, KeyRange};
 use crate::commit::{commit_key, commit_lock};
 use crate::decided::Draft;
 use crate::request::Announced;
-use crate::rollback::{rollback_key, rollback_lock};
+use crate::rollback::{check_primaries, rollback_key, rollback_lock};
 use crate::{
     ConcurrencyManager, Decided, Fate, Lock, LockInfo, LockKind, MvccReader, ReadAt, Request,
     Result, Ticket, Timestamp,
@@ -44,6 +44,9 @@ impl Request for Resolve {
     const NAME: &'static str = "resolve";
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+        if self.commit_ts.is_none() {
+            check_primaries(columns, &self.keys, self.start_ts)?;
+        }
         let mut draft = Draft::new(columns);
         for key in &self.keys {
             match self.commit_ts {

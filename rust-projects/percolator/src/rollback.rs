@@ -36,7 +36,7 @@ use crate::{
     WriteKind,
 };
 
-/// A request to roll back `keys`. Refused with [`Refusal::Committed`] if the transaction is committed on one of the keys.
+/// A request to roll back `keys`. Refused with [`Refusal::Committed`] if the transaction is committed on one of the keys or on their primary.
 #[derive(Clone, Debug)]
 pub struct Rollback {
     /// The keys to roll back.
@@ -50,6 +50,7 @@ impl Request for Rollback {
     const NAME: &'static str = "rollback";
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
+        check_primaries(columns, &self.keys, self.start_ts)?;
         let mut draft = Draft::new(columns);
         for key in &self.keys {
             rollback_key(&mut draft, key, self.start_ts)?;
@@ -60,6 +61,33 @@ impl Request for Rollback {
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }
+}
+
+/// Refuses a rollback of `keys` if one of them is prewritten and its primary is committed in this store.
+pub(crate) fn check_primaries(
+    columns: MvccReader<'_>,
+    keys: &[Bytes],
+    start_ts: Timestamp,
+) -> Result<()> {
+    let mut checked = BTreeSet::new();
+    for key in keys {
+        if let Some(lock) = columns.lock(key)?
+            && lock.start_ts == start_ts
+            && lock.kind != LockKind::Pessimistic
+            && lock.primary != *key
+            && checked.insert(lock.primary.clone())
+            && let Some(Fate::Committed(commit_ts)) = columns.fate(&lock.primary, start_ts)?
+        {
+            let key = lock.primary;
+            return Err(Refusal::Committed {
+                start_ts,
+                commit_ts,
+                key,
+            }
+            .into());
+        }
+    }
+    Ok(())
 }
 
 /// Rolls back the transaction that started at `start_ts` on one key.

@@ -152,9 +152,12 @@ impl Model {
     }
 
     fn rollback(&mut self, txn: u64, keys: &BTreeSet<usize>) -> bool {
-        let granted = keys
+        let is_committed =
+            |key: usize| matches!(self.0[key].ends.get(&txn), Some(End::Committed(..)));
+        let is_locked = |key: usize| self.0[key].lock.is_some_and(|(owner, _)| owner == txn);
+        let granted = !keys
             .iter()
-            .all(|key| !matches!(self.0[*key].ends.get(&txn), Some(End::Committed(..))));
+            .any(|&key| is_committed(key) || (is_locked(key) && is_committed(primary(txn))));
         if granted {
             for key in keys {
                 let key = &mut self.0[*key];
@@ -373,12 +376,16 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
     }
 }
 
-/// Rolls back all transactions that hold locks, in the engine and in the model.
-fn roll_back_all(engine: &MemoryEngine, model: &mut Model) {
+/// Commits the remaining locks whose primary is committed, and rolls back the others.
+fn resolve_all(engine: &MemoryEngine, model: &mut Model) {
     for index in 0..KEYS.len() {
         if let Some((txn, _)) = model.0[index].lock {
             let keys = BTreeSet::from([index]);
-            ask(engine, model, &Request::Rollback { txn, keys });
+            let commit = match model.0[primary(txn)].ends.get(&txn) {
+                Some(End::Committed(at, _)) => Some(*at),
+                _ => None,
+            };
+            ask(engine, model, &Request::Resolve { txn, commit, keys });
         }
     }
 }
@@ -410,7 +417,7 @@ proptest! {
         for request in &requests {
             ask(&engine, &mut model, request);
         }
-        roll_back_all(&engine, &mut model);
+        resolve_all(&engine, &mut model);
         collect_all(&engine, Timestamp(safe_point));
         for ts in safe_point..2 * TRANSACTIONS + 8 {
             compare(&engine, &model, ts);

@@ -34,12 +34,16 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// First byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 22;
-/// Maximum size of the headers of an HTTP/1 request. HTTP/2 has the same limit by default.
+/// Maximum size of the headers of an HTTP/1 request.
 const MAX_HEADER_BYTES: usize = 16 << 10;
+/// Maximum size of the headers of an HTTP/2 request. It is lower, because a connection can have many requests.
+const MAX_HTTP2_HEADER_BYTES: u32 = 4 << 10;
 /// Maximum number of received bytes of a client's connection that no service has read yet.
 const CLIENT_WINDOW_BYTES: u32 = 128 << 10;
-/// Maximum number of simultaneous requests of a connection. The client's library holds back further requests.
-const MAX_STREAMS: u32 = 4096;
+/// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds back further requests.
+const MAX_STREAMS: u32 = 1024;
+/// The same limit for all other connections. The HTTP/2 server uses memory for a request before the gate can refuse or count it.
+const MAX_STRANGER_STREAMS: u32 = 4;
 
 /// The services of a listener, and the rules for access to them.
 pub(crate) struct Gate {
@@ -47,6 +51,8 @@ pub(crate) struct Gate {
     pub(crate) authenticator: Authenticator,
     /// True if requests of TiKV clients are refused, because they would get around the password.
     pub(crate) blocks_tikv: bool,
+    /// True for the metrics port, which has no gRPC services.
+    pub(crate) has_only_pages: bool,
     pub(crate) max_connections: usize,
     /// Memory for the requests and replies of all connections without the token.
     pub(crate) max_memory_bytes: usize,
@@ -79,13 +85,18 @@ impl Gate {
             return;
         };
         let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
+        let streams = match !connection.knows_token() && (self.blocks_tikv || self.has_only_pages) {
+            true => MAX_STRANGER_STREAMS,
+            false => MAX_STREAMS,
+        };
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().max_buf_size(MAX_HEADER_BYTES);
         server
             .http2()
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
-            .max_concurrent_streams(MAX_STREAMS)
+            .max_concurrent_streams(streams)
+            .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
             .initial_connection_window_size(window);
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
             let (gate, connection) = (Arc::clone(&self), Arc::clone(&connection));

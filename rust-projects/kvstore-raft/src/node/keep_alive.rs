@@ -95,6 +95,7 @@ mod tests {
             routes: Routes::new(service.server()).into_axum_router(),
             authenticator: follower.look().authenticator.clone(),
             blocks_tikv: false,
+            has_only_pages: false,
             max_connections: 100,
             max_memory_bytes: 1 << 20,
             metrics: Arc::default(),

@@ -1,6 +1,6 @@
 //! Requests about raw keys, which have a single version and an optional time to live.
 //!
-//! A range is deleted without latches. The leader's clock decides when a value has expired. Expired values are not returned, and
+//! The leader's clock decides when a value has expired. Expired values are not returned, and
 //! [`super::upkeep`] removes them later.
 
 use std::sync::Arc;
@@ -171,8 +171,9 @@ pub(super) async fn delete_range(
     let range = admission.whole_range(request.start_key, request.end_key)?;
     let mut changes = Batch::new();
     changes.delete_range(column(&range));
-    let lead = store.lead().await?;
-    store.apply(lead.term, admission.epoch(), changes).await?;
+    store
+        .delete_ranges(Some(admission.epoch()), changes)
+        .await?;
     Ok(pb::RawDeleteRangeResponse::default())
 }
 

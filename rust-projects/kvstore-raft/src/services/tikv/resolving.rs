@@ -35,6 +35,12 @@ pub(super) async fn check_status(
 ) -> Result<pb::CheckTxnStatusResponse> {
     let (mode, context) = (Mode::Transactional, request.context.as_ref());
     let admission = Admission::of_keys(store, mode, context, [&request.primary_key])?;
+    // The highest timestamp stands for a read of the latest version, or for a forced rollback.
+    let of_caller = [request.caller_start_ts, request.current_ts].into_iter();
+    let of_caller = of_caller.filter(|&ts| ts != Timestamp::MAX.0);
+    store
+        .check_not_in_future(of_caller.chain([request.lock_ts]))
+        .await?;
     let check = CheckStatus {
         primary: request.primary_key,
         start_ts: Timestamp(request.lock_ts),
@@ -84,7 +90,7 @@ async fn status(
         Ok(TxnStatus::Alive { lock, .. })
             if lock.is_expired(now) && !force_two_phases && are_in(region, &lock.secondaries) =>
         {
-            finish(store, lock, epoch).await
+            finish(store, lock, check, epoch).await
         }
         other => other,
     }
@@ -129,7 +135,12 @@ async fn unknown_at_primary(
 
 /// Commits or rolls back the lock `primary` of an expired asynchronous commit, depending on the secondary locks.
 /// tikv-client 0.4.0 does not complete such a commit itself, and may even roll back a transaction that is committed.
-async fn finish(store: &Arc<Store>, primary: LockInfo, epoch: Epoch) -> Result<TxnStatus> {
+async fn finish(
+    store: &Arc<Store>,
+    primary: LockInfo,
+    mut asked: CheckStatus,
+    epoch: Epoch,
+) -> Result<TxnStatus> {
     let start_ts = primary.start_ts;
     let keys = BTreeSet::from_iter(primary.secondaries.iter().flatten());
     let keys = Vec::from_iter(keys.into_iter().cloned());
@@ -140,8 +151,14 @@ async fn finish(store: &Arc<Store>, primary: LockInfo, epoch: Epoch) -> Result<T
         let check = CheckSecondaries { keys, start_ts };
         let state = store.change_unlimited(check, epoch).await?;
         commit_ts = state.commit_ts(lowest);
-        if let Secondaries::Committed(_) = state {
-            break;
+        match state {
+            Secondaries::Committed(_) => break,
+            // The client has changed to two phases, so only the primary key decides.
+            Secondaries::Locked(locks) if locks.iter().any(|lock| lock.secondaries.is_none()) => {
+                asked.force_two_phases = true;
+                return store.change_unlimited(asked, epoch).await;
+            }
+            _ => {}
         }
     }
     // A faulty client may have committed a secondary key at a timestamp that the primary's lock does not allow.
@@ -172,6 +189,7 @@ pub(super) async fn check_secondaries(
     request: pb::CheckSecondaryLocksRequest,
 ) -> Result<pb::CheckSecondaryLocksResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
+    store.check_not_in_future([request.start_version]).await?;
     let check = CheckSecondaries {
         keys: request.keys,
         start_ts: Timestamp(request.start_version),
@@ -228,6 +246,11 @@ pub(super) async fn resolve(
     let context = request.context.as_ref();
     let admission = Admission::of_keys(store, Mode::Transactional, context, &request.keys)?;
     let epoch = admission.epoch();
+    let highest = |(start_ts, commit_ts): (&Timestamp, &Option<Timestamp>)| {
+        commit_ts.unwrap_or_default().max(*start_ts).0
+    };
+    let highest = fates.iter().map(highest).max();
+    store.check_not_in_future(highest).await?;
     match request.keys.is_empty() {
         true => resolve_all(store, &fates, epoch, &admission.region()).await?,
         false => resolve_keys(store, request.keys, &fates, epoch).await?,
@@ -405,8 +428,9 @@ pub(super) async fn delete_range(
     let range = admission.whole_range(request.start_key, request.end_key)?;
     if !request.notify_only {
         let changes = percolator::destroy(&range);
-        let lead = store.lead().await?;
-        store.apply(lead.term, admission.epoch(), changes).await?;
+        store
+            .delete_ranges(Some(admission.epoch()), changes)
+            .await?;
     }
     Ok(pb::DeleteRangeResponse::default())
 }
@@ -470,8 +494,7 @@ async fn destroy(store: &Arc<Store>, request: &pb::UnsafeDestroyRangeRequest) ->
             changes
         }
     };
-    let lead = store.lead().await?;
-    store.apply_anywhere(lead.term, changes).await
+    store.delete_ranges(None, changes).await
 }
 
 #[cfg(test)]

@@ -33,7 +33,7 @@ use proto::tikv::errorpb;
 use raft::{Refused, Term};
 use replica::{Answer, Changes, Epoch, Lead, StateEngine};
 use storage::{Batch, Limits, Op, Reader};
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::api::KnownApi;
@@ -130,6 +130,8 @@ pub(super) struct Store {
     /// Size of the values that the running requests have read, and of their changes.
     pub(super) used_bytes: Arc<AtomicUsize>,
     pub(super) to_leader: LeaderChannel,
+    /// Taken exclusively by the deletion of a range, which has no latches. All other changes share it from their snapshot until they are applied.
+    deleting: Arc<RwLock<()>>,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
 }
@@ -162,6 +164,7 @@ pub(super) struct Held {
     store: Arc<Store>,
     pub(super) ticket: Ticket,
     memory: Option<Memory>,
+    no_deletion: Option<OwnedRwLockReadGuard<()>>,
 }
 
 impl Drop for Held {
@@ -190,6 +193,7 @@ impl Store {
             tickets: AtomicU64::new(1),
             used_bytes: Arc::default(),
             to_leader: LeaderChannel::default(),
+            deleting: Arc::default(),
             changing_points: Arc::default(),
         }
     }
@@ -350,6 +354,26 @@ impl Store {
         }
     }
 
+    /// Checks the timestamps of a request that changes data. A lock or a record in the future would block its key until that time. A commit
+    /// timestamp may be one above the newest timestamp.
+    ///
+    /// # Errors
+    /// [`Failure::TimestampNotIssued`].
+    pub(super) async fn check_not_in_future(
+        &self,
+        timestamps: impl IntoIterator<Item = u64>,
+    ) -> Result<(), Failure> {
+        let highest = timestamps.into_iter().max().unwrap_or_default();
+        let (term, before) = (
+            self.shared.look().standing.term,
+            Timestamp(highest.saturating_sub(1)),
+        );
+        match self.oracle.has_given(term, before) {
+            true => Ok(()),
+            false => self.check_given(Timestamp(highest)).await,
+        }
+    }
+
     /// Returns a snapshot that contains everything committed before this call.
     ///
     /// # Errors
@@ -405,6 +429,7 @@ impl Store {
         reads: Reads,
     ) -> Result<(Held, Term, Result<Decided<R::Reply>, Failure>), Failure> {
         let mut held = self.latch(request.keys_to_latch()).await?;
+        held.no_deletion = Some(Arc::clone(&self.deleting).read_owned().await);
         let lead = match self.presumed_lead() {
             Some(lead) => lead,
             None => self.lead().await?,
@@ -477,6 +502,7 @@ impl Store {
             store: Arc::clone(self),
             ticket,
             memory: None,
+            no_deletion: None,
         };
         if !holds && receiver.await.is_err() {
             return Err(Failure::Broken(
@@ -500,6 +526,28 @@ impl Store {
             .for_each(|given| state.in_flight.saw(given.last()));
         state.synced_in = state.synced_in.max(term);
         Ok(())
+    }
+
+    /// Applies changes that delete ranges, while no other change is between its snapshot and the log. Otherwise a commit could write a record
+    /// whose value is deleted. Without an `epoch`, the changes do not depend on the region.
+    ///
+    /// # Errors
+    /// [`Failure`].
+    pub(super) async fn delete_ranges(
+        self: &Arc<Self>,
+        epoch: Option<Epoch>,
+        changes: Batch,
+    ) -> Result<(), Failure> {
+        let (store, term) = (Arc::clone(self), self.lead().await?.term);
+        let alone = Arc::clone(&self.deleting).write_owned().await;
+        detached(async move {
+            let _alone = alone;
+            match epoch {
+                Some(epoch) => store.apply(term, epoch, changes).await,
+                None => store.apply_anywhere(term, changes).await,
+            }
+        })
+        .await
     }
 
     /// Applies changes that do not depend on the region's epoch.

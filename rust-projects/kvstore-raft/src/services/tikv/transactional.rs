@@ -169,6 +169,13 @@ pub(super) async fn prewrite(
 ) -> Result<pb::PrewriteResponse> {
     let keys = request.mutations.iter().map(|mutation| &mutation.key);
     let epoch = admit(store, request.context.as_ref(), keys)?;
+    store
+        .check_not_in_future([
+            request.start_version,
+            request.for_update_ts,
+            request.min_commit_ts,
+        ])
+        .await?;
     let mutations = request.mutations.into_iter().map(intent);
     let mut mutations = mutations.collect::<Result<Vec<_>>>()?;
     for (mutation, action) in mutations.iter_mut().zip(&request.pessimistic_actions) {
@@ -221,6 +228,7 @@ pub(super) async fn commit(
     let (mode, context) = (route::Mode::Transactional, request.context.as_ref());
     let admission = Admission::of_keys(store, mode, context, &request.keys)?;
     let epoch = admission.epoch();
+    store.check_not_in_future([request.commit_version]).await?;
     let mut commit = Commit {
         keys: request.keys,
         start_ts: Timestamp(request.start_version),
@@ -245,6 +253,7 @@ pub(super) async fn rollback(
     request: pb::BatchRollbackRequest,
 ) -> Result<pb::BatchRollbackResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
+    store.check_not_in_future([request.start_version]).await?;
     let rollback = Rollback {
         keys: request.keys,
         start_ts: Timestamp(request.start_version),
@@ -261,6 +270,13 @@ pub(super) async fn lock(
     let keys = mutations.iter().map(|mutation| &mutation.key);
     let epoch = admit(store, request.context.as_ref(), keys)?;
     locks_must_fit(mutations.len(), &request.primary_lock)?;
+    store
+        .check_not_in_future([
+            request.start_version,
+            request.for_update_ts,
+            request.min_commit_ts,
+        ])
+        .await?;
     let is_new = |mutation: &pb::Mutation| mutation.assertion == pb::Assertion::NotExist as i32;
     let acquire = Acquire {
         must_be_new: mutations.iter().any(is_new),

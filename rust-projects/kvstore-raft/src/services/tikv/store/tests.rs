@@ -270,3 +270,71 @@ async fn cancelled_write_leaves_the_queue_for_its_latches() {
     drop((write, held));
     assert!(world.store.state().latches.is_idle());
 }
+
+#[tokio::test]
+async fn deletion_of_a_range_waits_for_changes_in_progress() {
+    let world = World::new();
+    let (store, epoch) = (&world.store, world.epoch());
+    let request = prewrite(world.timestamp().await, Mode::TwoPhases);
+    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let mut delete = Box::pin(store.delete_ranges(None, percolator::destroy(&KeyRange::all())));
+    while store.deleting.try_read().is_ok() {
+        assert!(poll_fn(|context| Poll::Ready(delete.as_mut().poll(context).is_pending())).await);
+        tokio::task::yield_now().await;
+    }
+    store.finish(held, term, epoch, decided).await.unwrap();
+    delete.await.unwrap();
+    assert_eq!(
+        MvccReader::new(&*world.node.engine).lock(&key()).unwrap(),
+        None
+    );
+}
+
+#[tokio::test]
+async fn key_prewritten_in_two_phases_needs_the_second_phase() {
+    let world = World::new();
+    let start = world.timestamp().await;
+    let mut first = prewrite(start, Mode::TwoPhases);
+    first.min_commit_ts = start.next();
+    world.store.change(first, world.epoch()).await.unwrap();
+    let (secondaries, max_read_ts) = (vec![], Timestamp::ZERO);
+    for mode in [
+        Mode::OnePhase { max_read_ts },
+        Mode::Async {
+            secondaries,
+            max_read_ts,
+        },
+    ] {
+        let done = world.store.change(prewrite(start, mode), world.epoch());
+        assert_eq!(done.await.unwrap(), percolator::Prewritten::default());
+    }
+    world.commit(start, world.timestamp().await).await.unwrap();
+}
+
+#[tokio::test]
+async fn secondary_of_a_committed_primary_is_not_rolled_back() {
+    let world = World::new();
+    let (store, epoch, start_ts) = (&world.store, world.epoch(), world.timestamp().await);
+    let mut both = prewrite(start_ts, Mode::TwoPhases);
+    both.mutations
+        .push(percolator::Mutation::new("second", Intent::Delete));
+    store.change(both, epoch).await.unwrap();
+    world.commit(start_ts, start_ts.next()).await.unwrap();
+    let (keys, commit_ts) = (vec![Bytes::from("second")], None);
+    let resolve = percolator::Resolve {
+        keys: keys.clone(),
+        start_ts,
+        commit_ts,
+    };
+    for refused in [
+        store.change(resolve, epoch).await,
+        store
+            .change(percolator::Rollback { keys, start_ts }, epoch)
+            .await,
+    ] {
+        assert!(matches!(
+            refused,
+            Err(Failure::Refused(Refusal::Committed { .. }))
+        ));
+    }
+}

@@ -1,4 +1,4 @@
-//! Tests that a small request cannot take much memory, disk space or time.
+//! Tests that a small request cannot take much memory, disk space or time, or damage a key.
 
 use tonic::Code;
 
@@ -154,4 +154,65 @@ fn long_bounds_of_a_range_are_shortened() {
     let range = crate::services::tikv::convert::range(bytes(1), bytes(1 << 20));
     assert!(range.contains(&bytes(8192)));
     assert_eq!(range.end, std::ops::Bound::Excluded(bytes(8193)));
+}
+
+#[tokio::test]
+async fn changes_with_a_timestamp_in_the_future_are_refused() {
+    let world = world().await;
+    let (store, future) = (&world.store, world.timestamp().await.0 + (3_600_000 << 18));
+    let mut late = prewrite(&world, vec![]).await;
+    late.min_commit_ts = future;
+    let commit = pb::CommitRequest {
+        context: context(1),
+        commit_version: future,
+        ..Default::default()
+    };
+    let rollback = pb::BatchRollbackRequest {
+        context: context(1),
+        start_version: future,
+        ..Default::default()
+    };
+    let check = pb::CheckTxnStatusRequest {
+        context: context(1),
+        primary_key: key('x', "d"),
+        caller_start_ts: future,
+        ..Default::default()
+    };
+    for refused in [
+        transactional::prewrite(store, late).await.map(drop),
+        transactional::commit(store, commit).await.map(drop),
+        transactional::rollback(store, rollback).await.map(drop),
+        resolving::check_status(store, check).await.map(drop),
+    ] {
+        assert!(
+            matches!(refused, Err(Failure::TimestampNotIssued(_))),
+            "{refused:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn async_primary_with_a_two_phase_secondary_is_rolled_back() {
+    let world = world().await;
+    let primary = prewrite(&world, vec![key('x', "d2")]).await;
+    let lock_ts = primary.start_version;
+    let secondary = pb::PrewriteRequest {
+        mutations: mutation(&key('x', "d2")),
+        use_async_commit: false,
+        ..primary.clone()
+    };
+    for request in [primary, secondary] {
+        transactional::prewrite(&world.store, request)
+            .await
+            .unwrap();
+    }
+    let check = pb::CheckTxnStatusRequest {
+        context: context(1),
+        primary_key: key('x', "d"),
+        lock_ts,
+        current_ts: u64::MAX,
+        ..Default::default()
+    };
+    let status = resolving::check_status(&world.store, check).await.unwrap();
+    assert_eq!(status.action(), pb::Action::TtlExpireRollback);
 }
