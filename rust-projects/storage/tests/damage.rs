@@ -553,6 +553,25 @@ fn checkpoint_contains_an_open_segment_that_was_deleted() {
 }
 
 #[test]
+fn engine_reports_the_damage_that_a_read_finds() {
+    let fs = FaultFs::new();
+    let engine = open(&fs).unwrap();
+    engine.put(b"key", &[b'y'; 200]).unwrap();
+    engine.close().unwrap();
+    fs.flip_bit(&tail(&fs), 150, 0);
+    for is_scan in [false, true] {
+        let engine = open(&fs).unwrap();
+        assert!(engine.damage().is_none());
+        let mut scan = engine.scan(&KeyRange::all(), storage::Direction::Forward);
+        match is_scan {
+            true => assert!(scan.next().unwrap().is_err()),
+            false => assert!(engine.get(b"key").is_err()),
+        }
+        assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
+    }
+}
+
+#[test]
 fn repair_interrupted_at_any_operation_can_be_repeated() {
     let sample = sample(true);
     let expected = pairs(&sample);

@@ -199,7 +199,7 @@ impl LogEngine {
         }
     }
 
-    /// Returns the latest [`Error::Corrupt`] that compaction or scrubbing has found in the background.
+    /// Returns the latest [`Error::Corrupt`] that a read, compaction or scrubbing has found.
     pub fn damage(&self) -> Option<Error> {
         lock(&self.shared.damage).clone()
     }

@@ -133,7 +133,7 @@ pub struct Stats {
     /// Number of bytes written by compaction.
     pub compacted_bytes: u64,
     /// Error of the last round of background work (compaction, hint files, the reserved disk space), if it failed.
-    /// Otherwise the damage that scrubbing has found, if any.
+    /// Otherwise the damage that a read or scrubbing has found, if any.
     pub maintenance_error: Option<String>,
     /// True if the space for deletes and compaction on a full disk is reserved.
     pub reserve_held: bool,

@@ -52,7 +52,9 @@ impl EngineInner {
         let read = self.segments.read(spot.segment, |segment| {
             self.cache.read_spot(segment, key, spot)
         });
-        Ok(read?.flatten())
+        Ok(read
+            .inspect_err(|error| _ = self.record_damage(error))?
+            .flatten())
     }
 
     /// Returns the value of `version`; `None` if compaction has moved the record and removed the segment.
@@ -63,9 +65,10 @@ impl EngineInner {
         {
             return Ok(Some(value));
         }
-        self.segments.read(version.segment, |segment| {
+        let read = self.segments.read(version.segment, |segment| {
             self.cache.read_value(segment, key, version)
-        })
+        });
+        read.inspect_err(|error| _ = self.record_damage(error))
     }
 }
 

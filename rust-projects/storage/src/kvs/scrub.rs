@@ -62,6 +62,7 @@ impl Scrubber {
 
 impl EngineInner {
     /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged file.
+    #[cold]
     pub(super) fn record_damage(&self, error: &Error) -> bool {
         let is_damage = matches!(error, Error::Corrupt { .. });
         if is_damage {
