@@ -96,6 +96,8 @@ impl Gate {
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
             .max_concurrent_streams(streams)
+            // After a pause of this node, many requests are already cancelled. By default, 20 of them end the connection.
+            .max_pending_accept_reset_streams(streams as usize)
             .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
             .initial_connection_window_size(window);
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
