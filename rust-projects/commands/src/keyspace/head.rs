@@ -65,6 +65,14 @@ pub fn expiry_in(engine_key: &[u8], record: &[u8]) -> Option<u64> {
     rest.try_get_u64().ok().filter(|_| expires)
 }
 
+/// Returns the length of a value in bytes if a record of the engine is the head of a value with chunks.
+pub fn chunked_len_in(engine_key: &[u8], record: &Bytes) -> Option<usize> {
+    let (database, _) = Database::of_value_key(engine_key)?;
+    let (flags, value) = decode(engine_key, record.clone(), FLAG_EXPIRES | FLAG_CHUNKS).ok()?;
+    let chunks = Chunks::decode(database, &value.payload)?;
+    (flags & FLAG_CHUNKS != 0).then_some(chunks.len)
+}
+
 fn truncated(key: &[u8], len: usize) -> Error {
     let key = String::from_utf8_lossy(key).into_owned();
     Error::TruncatedValue { key, len }
@@ -112,9 +120,14 @@ impl Head {
         } else {
             reader.get(&database.value_key(key))?
         };
-        let Some(envelope) = envelope else {
-            return Ok(None);
-        };
+        envelope
+            .map(|envelope| Self::decode(database, key, envelope))
+            .transpose()
+    }
+
+    /// Decodes the head of `key`. Only error messages use `key`.
+    #[inline]
+    pub(super) fn decode(database: Database, key: &[u8], envelope: Bytes) -> Result<Self> {
         let len = envelope.len();
         let (flags, value) = decode(key, envelope, FLAG_EXPIRES | FLAG_CHUNKS)?;
         let content = if flags & FLAG_CHUNKS == 0 {
@@ -123,10 +136,10 @@ impl Head {
             let chunks = Chunks::decode(database, &value.payload);
             Content::Chunks(chunks.ok_or_else(|| truncated(key, len))?)
         };
-        Ok(Some(Self {
+        Ok(Self {
             expires_at_ms: value.expires_at_ms,
             content,
-        }))
+        })
     }
 
     pub(super) fn encode(&self) -> Bytes {
