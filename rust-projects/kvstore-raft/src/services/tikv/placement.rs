@@ -162,7 +162,14 @@ impl Pd for PlacementService {
 
     async fn tso(&self, request: Request<Streaming<pb::TsoRequest>>) -> Done<Self::TsoStream> {
         let (sender, receiver) = mpsc::channel(STREAM_QUEUE);
-        tokio::spawn(give_timestamps(self.clone(), request.into_inner(), sender));
+        let answers = give_timestamps(self.clone(), request.into_inner(), sender.clone());
+        tokio::spawn(async move {
+            // Large requests can wait long for their timestamps, so stop as soon as the client has gone.
+            tokio::select! {
+                () = answers => {}
+                () = sender.closed() => {}
+            }
+        });
         Ok(Response::new(ReceiverStream::new(receiver)))
     }
 

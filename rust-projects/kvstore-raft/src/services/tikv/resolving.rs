@@ -1,6 +1,6 @@
 //! Requests that check the status of other transactions, and commit or remove their locks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +20,7 @@ use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
 use super::route::{Admission, Mode, check_key_length, check_version};
 use super::store::{Failure, PATIENCE, Store};
-use super::transactional::admit;
+use super::transactional::{admit, distinct};
 use super::values;
 use super::work::look;
 
@@ -142,8 +142,7 @@ async fn finish(
     epoch: Epoch,
 ) -> Result<TxnStatus> {
     let start_ts = primary.start_ts;
-    let keys = BTreeSet::from_iter(primary.secondaries.iter().flatten());
-    let keys = Vec::from_iter(keys.into_iter().cloned());
+    let keys = distinct(primary.secondaries.clone().unwrap_or_default());
     let mut commit_ts = Some(primary.min_commit_ts);
     for keys in keys.chunks(RESOLVED_TOGETHER) {
         let Some(lowest) = commit_ts else { break };
@@ -191,7 +190,7 @@ pub(super) async fn check_secondaries(
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     store.check_not_in_future([request.start_version]).await?;
     let check = CheckSecondaries {
-        keys: request.keys,
+        keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
     };
     let mut response = pb::CheckSecondaryLocksResponse::default();
@@ -253,7 +252,7 @@ pub(super) async fn resolve(
     store.check_not_in_future(highest).await?;
     match request.keys.is_empty() {
         true => resolve_all(store, &fates, epoch, &admission.region()).await?,
-        false => resolve_keys(store, request.keys, &fates, epoch).await?,
+        false => resolve_keys(store, distinct(request.keys), &fates, epoch).await?,
     }
     Ok(pb::ResolveLockResponse::default())
 }

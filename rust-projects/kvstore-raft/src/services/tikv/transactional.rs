@@ -146,6 +146,13 @@ fn check_distinct(mutations: &[Mutation]) -> Result<()> {
     }
 }
 
+/// Removes repeated keys. Each repetition could read all versions of the key again, while the request holds its latch.
+pub(super) fn distinct(mut keys: Vec<Bytes>) -> Vec<Bytes> {
+    let mut seen = HashSet::with_capacity(keys.len());
+    keys.retain(|key| seen.insert(key.clone()));
+    keys
+}
+
 fn intent(mutation: pb::Mutation) -> Result<Mutation> {
     let value = mutation.value;
     route::check_value(&value)?;
@@ -230,7 +237,7 @@ pub(super) async fn commit(
     let epoch = admission.epoch();
     store.check_not_in_future([request.commit_version]).await?;
     let mut commit = Commit {
-        keys: request.keys,
+        keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
         commit_ts: Timestamp(request.commit_version),
         held: admission.region(),
@@ -255,7 +262,7 @@ pub(super) async fn rollback(
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     store.check_not_in_future([request.start_version]).await?;
     let rollback = Rollback {
-        keys: request.keys,
+        keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
     };
     store.change(rollback, epoch).await?;
@@ -320,7 +327,7 @@ pub(super) async fn unlock(
 ) -> Result<pb::PessimisticRollbackResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let release = Release {
-        keys: request.keys,
+        keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
         for_update_ts: Timestamp(request.for_update_ts),
     };

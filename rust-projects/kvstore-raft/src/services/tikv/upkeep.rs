@@ -65,7 +65,7 @@ pub(super) async fn run_gc(store: Arc<Store>) {
         match round(&store, &mut collected, expires).await {
             Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}
             Err(why) => {
-                tracing::warn!(%why, "garbage collection failed, and is repeated in a few seconds")
+                tracing::warn!(%why, "garbage collection failed, and is repeated in a few seconds");
             }
         }
     }

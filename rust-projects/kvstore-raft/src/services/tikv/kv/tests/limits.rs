@@ -216,3 +216,19 @@ async fn async_primary_with_a_two_phase_secondary_is_rolled_back() {
     let status = resolving::check_status(&world.store, check).await.unwrap();
     assert_eq!(status.action(), pb::Action::TtlExpireRollback);
 }
+
+#[tokio::test]
+async fn repeated_key_is_checked_only_once() {
+    let world = world().await;
+    let request = prewrite(&world, vec![]).await;
+    let check = pb::CheckSecondaryLocksRequest {
+        context: context(1),
+        keys: vec![key('x', "d"); 3],
+        start_version: request.start_version,
+    };
+    transactional::prewrite(&world.store, request)
+        .await
+        .unwrap();
+    let state = resolving::check_secondaries(&world.store, check).await;
+    assert_eq!(state.unwrap().locks.len(), 1);
+}
