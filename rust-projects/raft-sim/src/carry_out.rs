@@ -44,7 +44,7 @@ impl Cluster {
                 old,
             } => self.deliver(from, to, parcel, old)?,
             ScheduledEvent::Stage(transfer) => self.stage(transfer)?,
-            ScheduledEvent::ReceivedSnapshot(transfer, staged) => self.staged(transfer, *staged)?,
+            ScheduledEvent::ReceivedSnapshot(transfer, staged) => self.staged(transfer, staged)?,
             ScheduledEvent::Local { node, boot, event } => {
                 if self.is_start(node, boot) {
                     self.local(node, event)?;

@@ -83,7 +83,7 @@ pub(crate) enum ScheduledEvent {
     /// The next chunk of a snapshot arrives at its receiver.
     Stage(Transfer),
     /// All chunks of a snapshot have arrived, and are durable.
-    ReceivedSnapshot(Transfer, Box<ReceivedSnapshot>),
+    ReceivedSnapshot(Transfer, ReceivedSnapshot),
     /// An event on one server, planned after the server's start number `boot`. It is ignored if the server has stopped since then.
     Local {
         node: NodeId,

@@ -189,10 +189,8 @@ impl Cluster {
             self.queue.push(later, ScheduledEvent::Stage(transfer));
         } else {
             let staged = receiving.finish().map_err(failed)?;
-            self.queue.push(
-                later,
-                ScheduledEvent::ReceivedSnapshot(transfer, Box::new(staged)),
-            );
+            self.queue
+                .push(later, ScheduledEvent::ReceivedSnapshot(transfer, staged));
         }
         Ok(())
     }

@@ -95,6 +95,7 @@ impl SnapshotReceiver {
         if last.is_some_and(|last| last != own.applied) {
             return Err(StreamError::Other.into());
         }
+        let own = Box::new(own);
         Ok(ReceivedSnapshot { staging, own })
     }
 }
@@ -102,7 +103,7 @@ impl SnapshotReceiver {
 /// A received snapshot that is complete and durable, but not installed. If it is dropped, its data is deleted.
 pub struct ReceivedSnapshot {
     staging: Box<dyn Staging>,
-    own: MachineMetadata,
+    own: Box<MachineMetadata>,
 }
 
 impl fmt::Debug for ReceivedSnapshot {
@@ -142,7 +143,7 @@ impl Machine {
         // The snapshot does not say which keys have changed.
         self.watches = crate::watches::KnownWatches::default();
         self.engine = staging.switch()?;
-        self.own = own;
+        self.own = *own;
         self.registry = Arc::new(registry);
         self.region = Arc::new(region);
         Ok(())
