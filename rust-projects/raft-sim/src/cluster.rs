@@ -94,10 +94,6 @@ pub(crate) enum ScheduledEvent {
 
 /// An event on one server.
 #[derive(Debug)]
-#[expect(
-    clippy::large_enum_variant,
-    reason = "most events are the large variant"
-)]
 pub(crate) enum LocalEvent {
     /// The server processes this event.
     Feed(Event),

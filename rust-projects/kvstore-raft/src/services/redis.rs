@@ -228,11 +228,11 @@ impl ClientHandler {
             // A client without the password must not cause work for the node's thread.
             match request.args.first().filter(|_| self.is_allowed()) {
                 Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
-                    self.host.status = self.inbox.status().await
+                    self.host.status = self.inbox.status().await;
                 }
                 Some(name) if name.eq_ignore_ascii_case(b"SELECT") => self.learn_version().await,
                 Some(name) if Failover::is_needed_for(name) => {
-                    self.host.failover.refresh(&self.inbox, &self.session).await
+                    self.host.failover.refresh(&self.inbox, &self.session).await;
                 }
                 _ => {}
             }
