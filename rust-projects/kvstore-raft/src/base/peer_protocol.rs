@@ -391,6 +391,10 @@ fn decode_entry(entry: pb::Entry) -> Result<Entry> {
         id: required(entry.id)?,
         payload: match entry.payload.ok_or(Incomplete("payload"))? {
             pb::entry::Payload::Noop(_) => Payload::Noop,
+            // A slice would keep the whole receive buffer in memory for as long as the entry is in the log.
+            pb::entry::Payload::Command(command) if command.len() < 64 << 10 => {
+                Payload::Command(Bytes::copy_from_slice(&command))
+            }
             pb::entry::Payload::Command(command) => Payload::Command(command),
             pb::entry::Payload::Configuration(configuration) => {
                 Payload::Configuration(decode_configuration(configuration))
