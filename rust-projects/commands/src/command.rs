@@ -364,7 +364,7 @@ static ORDER: [u128; COMMANDS.len()] = {
     order
 };
 
-/// Returns the capitals of `name` as an integer whose highest byte is the first letter.
+/// Converts `name` to upper case, and packs it into an integer whose highest byte is the first letter.
 const fn packed(name: &[u8]) -> u128 {
     let (mut number, mut index) = (0, 0);
     while index < name.len() {

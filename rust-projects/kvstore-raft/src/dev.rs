@@ -153,7 +153,7 @@ impl Dev {
         result
     }
 
-    /// Chooses and checks all ports. While the returned sockets are open, no other program gets these ports as free ports.
+    /// Chooses and checks all ports. While the returned sockets are open, the system does not assign these ports to other programs.
     fn reserve_ports(&self) -> Result<(Vec<Node>, Vec<TcpSocket>), DevError> {
         let peer_port =
             self.peer_port

@@ -403,8 +403,8 @@ impl Budget {
         );
     }
 
-    /// Counts at least the size of `reply` for a command that began when `before` bytes were read. Gaps in a large value are not read from the
-    /// engine, but they need memory and time too. MGET fails only after it has built the longest reply.
+    /// Raises the count of read bytes to at least `before`, the count before the command, plus the size of `reply`. Gaps in a large value need
+    /// memory and time, although they are not read from the engine. A failed MGET counts as the longest reply, because it builds that first.
     fn charge_reply(&self, command: &Command<'_>, reply: &Reply, before: usize) {
         let built = match reply {
             Reply::Error(_) if command.name() == "MGET" => MAX_REPLY_BYTES,

@@ -141,7 +141,7 @@ pub struct Machine {
     pub(crate) local: Arc<LocalState>,
     pub(crate) evicted_keys: u64,
     pub(crate) watches: KnownWatches,
-    /// The clients of this server's requests with lower sequence numbers no longer wait for replies.
+    /// The lowest sequence number of this server's requests for which a client may still wait.
     pub(crate) first_awaited: u64,
     bounds: Bounds,
 }

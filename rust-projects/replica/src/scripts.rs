@@ -43,7 +43,7 @@ enum Phase {
     #[default]
     Open,
     Draining,
-    /// A job runs on the state after this entry, since this time.
+    /// A job is running. The fields are the last log entry of the state that it reads, and its start time.
     Running(LogId, Time),
     /// A job still runs on the state after this entry, but its result will be dropped.
     Abandoned(LogId),
@@ -165,7 +165,7 @@ impl Replica {
             return Ok(());
         }
         self.drop_former_term()?;
-        // The waiting writes need the rest of `give_up` to be committed.
+        // A job gets only a part of the timeout `give_up`, so that there is still time to commit the waiting writes.
         let max_job_time = self.settings.give_up * 3 / 5;
         match self.scripts.phase {
             _ if self.scripts.waiting.items.is_empty() => return Ok(()),

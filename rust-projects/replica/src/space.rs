@@ -59,7 +59,7 @@ pub(crate) struct Disks {
     spent: u64,
     /// Number of bytes that the requests since the last measurement write in addition to their arguments.
     extra: u64,
-    /// Earlier values of `extra`, each with the log entry up to which the requests must be applied before the disk shows these bytes.
+    /// Earlier values of `extra`, each with a log index. A measurement of the disk includes these bytes once that index is applied.
     unapplied_extra: Vec<(Index, u64)>,
     /// The work of expensive dry runs since the last measurement, in bytes.
     dry_run_work: usize,

@@ -78,7 +78,7 @@ impl ClockUpdater {
 
     /// Saves the time for the next start: regularly while keys have TTLs, and at once if the wall clock has jumped or an expired key is still stored.
     pub(crate) fn save(&mut self) {
-        // The next call tries again. Writes of clients report a full or failed disk.
+        // Only log an error: the next call tries again, and clients get their own errors if they write to a full or failed disk.
         if let Err(error) = self.try_save() {
             tracing::debug!(%error, "cannot save the time");
         }
@@ -88,8 +88,8 @@ impl ClockUpdater {
         let (now, wall_ms) = (self.clock.now(), wall_clock_ms());
         let next = keyspace::next_expiry(self.engine.latest(), now)?;
         let has_expired = next.is_some_and(|next| now.has_passed(next));
-        // The next start compares the saved Unix time with the wall clock, so it must include a jump that is not permanent yet. But an expired key must
-        // also be expired at the saved time.
+        // Save the wall clock as the Unix time, even if its jump is not permanent yet, because the next start compares the two. But if an expired key
+        // is still stored, do not save an earlier time than now: the key must stay expired.
         let now = now.with_unix_ms(match has_expired {
             true => wall_ms.max(now.unix_ms()),
             false => wall_ms,

@@ -126,7 +126,7 @@ const RECORD_BYTES: usize = 256;
 /// Adds a record that was read to the number of bytes read.
 fn count(read_bytes: &AtomicUsize, value: Option<&Bytes>) {
     let bytes = RECORD_BYTES + value.map_or(0, Bytes::len);
-    // Only the thread that holds the executor's lock counts, and `fetch_add` would be slower.
+    // Only the thread that holds the executor's lock changes the counter, so the slower `fetch_add` is not needed.
     read_bytes.store(
         read_bytes.load(Ordering::Relaxed) + bytes,
         Ordering::Relaxed,

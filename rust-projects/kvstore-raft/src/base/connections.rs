@@ -199,7 +199,7 @@ impl Connection {
         if open.admitted.len() >= max_admitted {
             drop(open);
             if self.table.lines.lets_through("full") {
-                tracing::warn!(from = %self.from, "too many connections are open: new connections of clients are closed after a few seconds");
+                tracing::warn!(from = %self.from, "too many connections are open: closing each new client connection after a few seconds");
             }
         } else if let Some(this) = remove(&mut open.pending, self) {
             open.admitted.push(this);

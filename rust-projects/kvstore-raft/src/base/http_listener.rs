@@ -96,7 +96,7 @@ impl Gate {
             .timer(TokioTimer::new())
             .keep_alive_interval(PING_INTERVAL)
             .max_concurrent_streams(streams)
-            // After a pause of this node, many requests are already cancelled. By default, 20 of them end the connection.
+            // Clients cancel many requests while this node is paused. By default, the server closes the connection after 20 of them.
             .max_pending_accept_reset_streams(streams as usize)
             .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
             .initial_connection_window_size(window);

@@ -129,7 +129,7 @@ impl HttpBody for RequestBody {
 /// after decoding.
 fn decoded_bytes(message: &[u8], method: Method) -> usize {
     let of_field = |(number, content): (usize, &[u8])| match (number, method) {
-        // Field 1 of a request is its context, which contains lists of numbers. The other fields are such lists.
+        // Field 1 of a request is its context, which contains lists of numbers. Fields 6, 7 and 100 are lists of numbers themselves.
         (1, _) | (6, Method::PutPairs) | (7 | 100, Method::Prewrite) => {
             content.len().max(1) * size_of::<u64>()
         }
@@ -245,7 +245,7 @@ mod tests {
         assert!(echo(connection, 12_000, &empty_pairs).await.is_none());
         let empty_errors = [0x12, 2, 0x0a, 0].repeat(1500);
         assert!(echo(connection, 6000, &empty_errors).await.is_none());
-        // 2^17 times to live of one byte each.
+        // A list of 2^17 TTLs, each encoded in one byte.
         let ttls = [&[0x32, 0x80, 0x80, 8][..], &vec![0; 1 << 17]].concat();
         assert!(echo(connection, 4 + (1 << 17), &ttls).await.is_none());
         assert!(echo(connection, 60, &empty_pairs[..60]).await.is_some());

@@ -300,7 +300,7 @@ impl RequestReceiver {
         queues.others.retain(must_wait);
     }
 
-    /// Returns whether the node was asked to stop, even if a replica that has failed since then has taken the request.
+    /// Returns whether the node was asked to stop. Stays true if a replica takes the stop request from the queue and then fails.
     pub(super) fn is_stop_requested(&self) -> bool {
         self.0.queues().is_stop_requested
     }

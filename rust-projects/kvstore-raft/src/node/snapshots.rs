@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn only_an_error_of_the_own_disk_counts_as_a_full_disk() {
+    async fn only_a_local_disk_error_counts_as_a_full_disk() {
         let full = storage::Error::DiskFull {
             path: std::path::Path::new("state").into(),
         };

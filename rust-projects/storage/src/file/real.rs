@@ -20,7 +20,7 @@ const LOCK_WAIT: Duration = Duration::from_millis(250);
 pub struct RealFs;
 
 impl RealFs {
-    /// Waits about five seconds until no process has locked `dir`. A killed process keeps its locks and ports until the
+    /// Waits until `dir` is unlocked, at most about five seconds. A killed process keeps its locks and ports until the
     /// operating system has freed its memory. Calls `report` if the wait is longer than that of [`FileSystem::lock_dir`].
     pub fn wait_until_unlocked(self, dir: &Path, report: impl FnOnce()) {
         let stays_locked = |patience| {

@@ -105,7 +105,8 @@ reply! {
 
 /// Returns the range `[start, end)`. An empty `end` means that the range has no end.
 pub(super) fn range(mut start: Bytes, mut end: Bytes) -> KeyRange {
-    // No key is this long, so the range keeps the same keys. A scan copies its bounds for each key.
+    // Shorten the bounds, because a scan copies them for each key.
+    // A shortened bound is still longer than any key, so the range contains the same keys.
     start.truncate(MAX_KEY_BYTES + 1);
     end.truncate(MAX_KEY_BYTES + 1);
     KeyRange {

@@ -359,7 +359,7 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
 }
 
 /// Commits or removes a lock of a transaction that started at or below the safe point. This must succeed for every lock that a client can
-/// write, because garbage collection cannot continue before.
+/// write, because garbage collection cannot continue until the lock is gone.
 async fn finish_lock(store: &Arc<Store>, lock: LockInfo, epoch: Epoch) -> Result<()> {
     let (keys, start_ts) = (vec![lock.key], lock.start_ts);
     if lock.kind == LockKind::Pessimistic {
@@ -388,7 +388,7 @@ async fn finish_lock(store: &Arc<Store>, lock: LockInfo, epoch: Epoch) -> Result
     let commit_ts = match status {
         // A faulty client may have committed the primary key at a timestamp that this lock does not allow.
         Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts.max(lock.min_commit_ts)),
-        // After a mismatch, the key that this lock names was not prewritten as a primary key, and it is too late for that.
+        // `PrimaryMismatch`: the lock's primary was not prewritten as a primary key. It is too late for that prewrite, so roll back.
         Ok(TxnStatus::RolledBack(_)) | Err(Failure::Refused(Refusal::PrimaryMismatch(_))) => None,
         // A client has finished the transaction at the same time. The next round gets the final status.
         Ok(_) => return Err(Failure::Busy),

@@ -84,8 +84,8 @@ pub(super) enum Failure {
     /// No node has issued this timestamp yet.
     #[error("timestamp {0} was not issued yet: get one from the placement driver")]
     TimestampNotIssued(Timestamp),
-    /// For the time of [`PATIENCE`], the quota for client requests was exhausted, or the log accepted no changes. Or other
-    /// requests use the memory for reads and changes.
+    /// The node is overloaded. Either other requests use too much memory, or this request has waited for [`PATIENCE`] because
+    /// the quota for client requests was exhausted or the log accepted no changes.
     #[error("this node is busy; try again later")]
     Busy,
     /// The disks have too little space for the changes.

@@ -80,7 +80,7 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
     let scan = Scan {
         range: admission.scan(range, direction)?,
         direction,
-        // More pairs cannot fit into a reply: nearly all of them would take more than four bytes.
+        // Nearly every pair takes more than four bytes, so more pairs than this cannot fit into a reply.
         limit: (request.limit as usize).min(MAX_REPLY_BYTES / 4),
         at: read_at(request.version, context),
     };

@@ -13,7 +13,7 @@ use super::store::Failure;
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
-/// A value counts as one more record for each time that it has this number of bytes.
+/// For the limit [`GLANCE`], a value counts as `1 + length / RECORD_BYTES` records.
 const RECORD_BYTES: usize = 64 << 10;
 /// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;

@@ -141,7 +141,7 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
     hash as u32 | 1 << 31
 }
 
-/// The last word of a record: the positions of the older record and of the key, and the key's length.
+/// The last 64 bits of a record: the older record's position, the key's position, and the key's length.
 #[derive(Debug, Clone, Copy)]
 struct Links {
     older: Option<At>,
