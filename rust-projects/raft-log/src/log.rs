@@ -217,6 +217,9 @@ impl RaftLog {
         // by then.
         if !self.active.is_empty() && self.extend(len)? {
             self.write_state()?;
+        } else if !self.active.is_empty() && self.spares.is_empty() {
+            // After a footer without this list, the next open would expect another segment.
+            return self.sync().map(drop);
         }
         let sealed = self.active.seal(self.seq);
         self.or_poison(sealed)

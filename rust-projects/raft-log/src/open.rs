@@ -4,6 +4,8 @@
 //! 2. The last segment with frames is first copied to a new file, because its bytes may be in the page cache only. It
 //!    may end in bytes that were never reported as durable; these are cut off.
 //! 3. If the last segment is damaged, it is sealed as it is, and the log continues in the next one.
+//! 4. If the last file ends with a batch and a footer, the log had continued in another file, which is missing. This is
+//!    damage too. A clean close writes a list of all groups before the footer.
 
 use std::path::Path;
 
@@ -33,6 +35,7 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
     let tails = tail_candidates(found.iter().map(|segment| (segment.id, segment.len)));
     let mut reader = Reader {
         directory,
+        last_id: next_id - 1,
         replay: Replay::default(),
         tail: None,
         closed: Vec::new(),
@@ -76,6 +79,8 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
 
 struct Reader<'a> {
     directory: &'a Directory,
+    /// The highest id of a segment file, including the empty ones.
+    last_id: u32,
     replay: Replay,
     tail: Option<CutTail>,
     closed: Vec<Closed>,
@@ -128,6 +133,7 @@ impl Reader<'_> {
                 ..
             })
         );
+        let lacks_next = found.id == self.last_id && was_continued(&parts);
         let mut end = found.len;
         if is_tail && let Some((offset, what)) = torn(&parts, durable) {
             end = offset;
@@ -152,9 +158,16 @@ impl Reader<'_> {
             self.close(found.id, end, has_state);
             return Ok(());
         }
+        if lacks_next {
+            self.replay.bad(Place {
+                segment: found.id,
+                offset: end,
+                what: "the next segment is missing".into(),
+            });
+        }
         let segment = self.reopen(found, header, end)?;
         let segment = segment.with_footer(has_footer);
-        match is_damaged {
+        match is_damaged || lacks_next {
             true => self.damaged_tail = Some((segment, has_state)),
             false => self.writable.push(segment),
         }
@@ -197,6 +210,21 @@ impl Reader<'_> {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Returns whether a segment ends with a batch and a footer, as it does after the log has changed to the next segment.
+fn was_continued(parts: &[Part<'_>]) -> bool {
+    let [
+        ..,
+        Part::Frame {
+            content: before, ..
+        },
+        Part::Frame { content: last, .. },
+    ] = parts
+    else {
+        return false;
+    };
+    matches!((before, last), (Content::Batch(_), Content::Footer))
 }
 
 /// Returns the offset of the first invalid bytes that no frame records as durable, and the reason why they are invalid.

@@ -259,7 +259,6 @@ fn missing_segment_of_a_raft_log_is_detected() {
         .filter(|path| disk.read(path).unwrap().len() > 32)
         .collect();
     let mut harmful = 0;
-    // A missing last segment cannot be detected, because nothing follows it.
     for path in &with_frames[..with_frames.len() - 1] {
         let disk = disk.fork();
         disk.remove(path).unwrap();
@@ -283,6 +282,25 @@ fn missing_segment_of_a_raft_log_is_detected() {
         harmful > 1,
         "only {harmful} missing segments affected a group"
     );
+}
+
+#[test]
+fn missing_end_of_a_raft_log_is_detected() {
+    let (disk, _) = long_log();
+    let mut all = segments(&disk);
+    while all.len() > 1 {
+        let path = all.pop().unwrap();
+        let had_frames = disk.read(&path).unwrap().len() > 32;
+        disk.remove(&path).unwrap();
+        disk.sync_dir(&dir()).unwrap();
+        let (_, recovered) = open(&disk.fork()).unwrap();
+        assert_eq!(
+            !damaged(&recovered).is_empty(),
+            had_frames,
+            "{}",
+            name(&path)
+        );
+    }
 }
 
 #[test]
