@@ -84,7 +84,7 @@ pub(crate) struct Arguments {
     /// Directory for the data, on a disk [default: below the build directory]
     #[arg(long, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// Directory with the programs kvs-node and kvs-admin [default: build them]
+    /// Directory with kvs-node, kvs-admin and, for --load transactions, examples/bank [default: build them]
     #[arg(long, value_name = "DIR")]
     programs: Option<PathBuf>,
     /// File for the results, as JSON
@@ -141,9 +141,10 @@ fn run(arguments: &Arguments) -> Result<(), Error> {
         node: program("kvs-node")?,
         admin: program("kvs-admin")?,
     };
-    let bank = match arguments.load {
-        Load::Keys => None,
-        Load::Transactions => Some(build_example("bank")?),
+    let bank = match (arguments.load, &arguments.programs) {
+        (Load::Keys, _) => None,
+        (Load::Transactions, Some(dir)) => Some(dir.join("examples/bank")),
+        (Load::Transactions, None) => Some(build_example("bank")?),
     };
     let runtime = tokio::runtime::Runtime::new().map_err(doing("start tokio"))?;
     keep_if_failed(data_dir(arguments.dir.as_deref())?, |dir| {
