@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_jump_must_keep_its_size_to_count_as_permanent() {
+    fn clock_jump_is_permanent_only_if_the_offset_stays_stable() {
         let mut detector = JumpDetector::default();
         let seen = [
             (0, 9000),

@@ -198,7 +198,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn flush_visits_a_key_once_after_each_watch() {
+    fn only_the_first_flush_after_a_watch_marks_the_key_as_changed() {
         let (mut table, key) = (WatchTable::new(), Bytes::from("key"));
         let flush = [Op::DeleteRange {
             range: storage::KeyRange::all(),

@@ -212,7 +212,7 @@ fn readonly_command_enables_stale_reads_for_the_session() {
 }
 
 #[test]
-fn select_never_enters_the_log_at_version_0_1() {
+fn cluster_of_version_0_1_refuses_to_select_another_database() {
     let host = TestHost {
         is_replicated: true,
         version: Some(commands::Version::V0_1),

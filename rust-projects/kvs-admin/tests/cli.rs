@@ -462,7 +462,7 @@ fn serve_bgsave(listener: &TcpListener, save: impl Fn()) {
 }
 
 #[test]
-fn backup_of_a_running_server_copies_only_a_new_bgsave() {
+fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
     let data = data();
     let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
     engine.put(b"latest", b"value").unwrap();

@@ -198,7 +198,7 @@ async fn peer_messages_need_a_proof_of_the_token() {
 }
 
 #[tokio::test]
-async fn upgraded_cluster_requires_proofs() {
+async fn upgraded_cluster_requires_a_proof_of_the_token() {
     let place = place(1, 1);
     let mut node = place.start(1);
     place.ask(1, &["SET", "a", "1"]);
@@ -328,7 +328,7 @@ async fn tikv_clients_do_not_get_around_the_password() {
 }
 
 #[test]
-fn stranger_gets_few_http2_streams_and_short_headers() {
+fn unauthenticated_peer_has_low_http2_stream_and_header_limits() {
     let (place, _nodes) = guarded(1);
     let mut stream = until("the node listens", || {
         TcpStream::connect(place.peer_addr(1)).ok()

@@ -34,7 +34,7 @@ fn cluster_keeps_all_writes_when_the_leader_dies() {
 }
 
 #[test]
-fn scripts_and_watches_outlive_the_leader() {
+fn scripts_and_watches_still_work_after_the_leader_dies() {
     let place = place(3, 3);
     let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
     let loaded = place.ask(1, &["SCRIPT", "LOAD", "return redis.call('incr', 'n')"]);

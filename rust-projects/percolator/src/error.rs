@@ -163,7 +163,7 @@ pub enum Refusal {
     ),
     /// Versions that a read at this timestamp needs may have been removed. Begin a new transaction.
     #[error(
-        "timestamp {ts} is below the safe point {safe_point}: the versions of that time may already be removed"
+        "timestamp {ts} is below the safe point {safe_point}: the versions needed for this timestamp may already be removed"
     )]
     BelowSafePoint {
         /// The timestamp requested.

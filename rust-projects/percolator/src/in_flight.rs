@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn tracking_skips_two_phase_commits_and_reads_at_max_timestamp() {
+    fn max_timestamp_reads_and_two_phase_commits_are_not_tracked() {
         let mut in_flight = ConcurrencyManager::new();
         in_flight
             .read_keys(&[], &ReadAt::new(Timestamp::MAX))

@@ -57,7 +57,7 @@ fn power_loss_at_any_operation_keeps_synced_batches() {
 }
 
 #[test]
-fn entries_survive_a_power_loss_during_their_move_to_a_segment() {
+fn moving_entries_to_a_new_segment_survives_a_power_loss() {
     // In this workload one group never purges. The oldest segment is removed only after this group's entries were
     // copied to a new one.
     cut_everywhere(8, 120, 3);

@@ -79,7 +79,7 @@ pub enum Refused {
     #[error("this server is not the leader")]
     NotLeader(Option<NodeId>),
     /// Too many bytes in the log are not committed yet.
-    #[error("too many bytes of the log are not committed yet; try again later")]
+    #[error("the log has too many bytes that are not committed yet; try again later")]
     Busy,
     /// The disks have too little space for the request. The caller of the core decides this.
     #[error("disk full: delete keys or add disk space")]

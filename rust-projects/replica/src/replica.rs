@@ -103,7 +103,7 @@ impl Replica {
     /// Starts a replica. `boot` is the number of this start. It must be greater than at all earlier starts of this server, and less than 2^24. `seed`
     /// determines the random election timeouts.
     ///
-    /// If the server crashed while it installed a snapshot, the log may not match the state machine. Then the second result is this snapshot. Before
+    /// If the server crashed while it installed a snapshot, the log may not match the state machine. Then the snapshot's metadata is returned too. Before
     /// any other work, the caller must replace the log on disk by an empty log that begins after the snapshot.
     ///
     /// # Errors

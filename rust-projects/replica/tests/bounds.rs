@@ -177,7 +177,7 @@ fn reads_of_large_values_are_answered_over_several_steps() {
 }
 
 #[test]
-fn long_patterns_and_gaps_in_values_end_a_read_early() {
+fn reads_with_long_patterns_or_large_gaps_are_answered_in_parts() {
     let mut cluster = Cluster::of(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE gaps 100000000 x");
     cluster.pass(100);
@@ -191,7 +191,7 @@ fn long_patterns_and_gaps_in_values_end_a_read_early() {
 }
 
 #[test]
-fn long_patterns_count_towards_the_limit_on_reads() {
+fn pattern_length_counts_towards_the_read_limit() {
     let mut cluster = Cluster::of(1, 1..=1, |_| {});
     let scan = request(&format!("SCAN 0 MATCH {}", "*".repeat(60_000)));
     let commands = [request("SET a 1"), vec![scan; 20].concat()].concat();

@@ -107,7 +107,7 @@ fn added_server_catches_up_and_votes_after_promotion() {
 }
 
 #[test]
-fn server_removed_before_its_announcement_cannot_return() {
+fn server_removed_before_it_registers_cannot_be_added_again() {
     let mut cluster = Cluster::of(3, 1..=2, settings);
     assert_eq!(cluster.servers[&1].machine().registry().get(3), None);
     let removed = cluster.order(Order::Remove(3));

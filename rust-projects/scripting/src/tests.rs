@@ -179,7 +179,7 @@ fn script_cannot_reach_dangerous_functions() {
 }
 
 #[test]
-fn error_names_a_missing_library_of_redis() {
+fn error_says_which_lua_library_is_missing() {
     for name in ["struct", "cmsgpack"] {
         let reply = Store::new(stopped_clock).eval(&format!("return {name}.pack('')"));
         assert!(reply.contains(&format!("not have the Lua library '{name}'")));

@@ -162,7 +162,7 @@ fn fail_removal(fault: Fault) {
 }
 
 #[test]
-fn failed_removal_of_a_segment_restores_no_deleted_key() {
+fn deleted_keys_stay_deleted_if_removing_a_segment_fails() {
     fail_removal(Fault::Io);
     fail_removal(Fault::NoSpace);
 }
@@ -205,7 +205,7 @@ fn one_disk_full_error_loses_no_successful_write() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn many_segments_do_not_use_up_the_open_files() {
+fn number_of_open_segment_files_is_limited() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().canonicalize().unwrap();
     let options = kvs::Options {

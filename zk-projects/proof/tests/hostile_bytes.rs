@@ -92,7 +92,7 @@ fn truncated_files_and_files_with_an_extra_byte_are_refused() {
 }
 
 #[test]
-fn maximal_numbers_in_files_cause_no_panic() {
+fn huge_numbers_in_files_do_not_cause_a_panic() {
     for (check, bytes) in readers() {
         for at in 0..bytes.len().min(1024) - 4 {
             let mut claimed = bytes.clone();

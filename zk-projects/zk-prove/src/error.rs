@@ -38,7 +38,7 @@ pub(crate) enum CliError {
     InUse(PathBuf),
     #[error("{} exists and is not overwritten: choose another name", .0.display())]
     Exists(PathBuf),
-    #[error("{} has an unknown format; known are .r1cs, .wtns, .zkey, .ptau, and proofs, public inputs and verification keys in JSON", .0.display())]
+    #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (proofs, public inputs and verification keys)", .0.display())]
     UnknownFile(PathBuf),
     #[error("{}: {error}", path.display())]
     File {

@@ -52,7 +52,7 @@ impl Members {
         self.ids[&place]
     }
 
-    /// Assigns the addresses with the number `place` to a new node, and returns the new node's id.
+    /// Returns the id of a new node, which replaces the node at `place` and gets its addresses.
     pub(crate) fn renew(&mut self, place: Node) -> usize {
         let new = self.ids.values().max().map_or(1, |id| id + 1);
         self.ids.insert(place, new);

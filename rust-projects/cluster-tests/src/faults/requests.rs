@@ -63,7 +63,7 @@ pub(crate) struct ExpiringKey {
 }
 
 impl ExpiringKey {
-    /// Sets a new key for the fault with this number. Returns `None` if the node does not execute the request.
+    /// Writes the key `expiring:{fault}` with a TTL. Returns `None` if the node does not execute the request.
     pub(crate) async fn set(addr: SocketAddr, fault: usize) -> Option<Self> {
         let (name, sent) = (format!("expiring:{fault}"), Instant::now());
         send(addr, &[&format!("SET {name} x EX {}", TTL.as_secs())]).await?;

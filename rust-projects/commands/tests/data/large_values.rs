@@ -56,7 +56,7 @@ fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
 }
 
 #[test]
-fn first_change_moves_a_value_of_version_0_1_to_chunks() {
+fn old_large_value_is_split_into_chunks_when_it_changes() {
     for change in ["EXPIRE k 5", "SETRANGE k 7 x"] {
         let mut store = with_large_value(Version::V0_1);
         store.call(change);
@@ -66,7 +66,7 @@ fn first_change_moves_a_value_of_version_0_1_to_chunks() {
 }
 
 #[test]
-fn lost_chunk_is_an_error_and_not_a_gap() {
+fn reading_a_value_with_a_missing_chunk_is_an_error() {
     let mut store = with_large_value(Version::LATEST);
     let (chunk, _) = stored(&store.data)
         .into_iter()

@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn connection_to_an_old_node_ends_with_the_upgrade() {
+    async fn connection_to_an_old_node_is_closed_after_the_upgrade() {
         let old_node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
         let (host, port) = split_address(&old_node.local_addr().unwrap().to_string()).unwrap();
         let (tokens, node) = ([1, 1].map(Token::of), node([1, 1]));

@@ -591,7 +591,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn open_stream_overrides_an_outdated_address() {
+    async fn address_from_an_open_stream_overrides_the_stored_address() {
         let mut peers = connect(NodeHandle::new().0, BTreeMap::new(), &BTreeMap::new());
         let (stored, current) = (registry(&[(2, "127.0.0.1:2")]), Arc::from("127.0.0.1:72"));
         peers.shared.learn_address(2, &current);

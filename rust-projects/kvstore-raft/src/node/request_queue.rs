@@ -554,7 +554,7 @@ mod tests {
     const BUSY: Option<Answer> = Some(Answer::Refused(Refused::Busy));
 
     #[tokio::test]
-    async fn only_redis_requests_and_stops_wait_for_a_repair() {
+    async fn only_redis_and_stop_requests_stay_queued_during_a_repair() {
         let (inbox, incoming) = NodeHandle::new();
         let mut read = pin!(inbox.ask(get(1), Consistency::Read));
         let (mut lead, mut export) = (pin!(inbox.lead()), pin!(inbox.export()));
@@ -570,7 +570,7 @@ mod tests {
     }
 
     #[test]
-    fn stop_is_remembered_after_the_request_is_taken() {
+    fn stop_flag_stays_set_after_the_stop_request_leaves_the_queue() {
         let (inbox, incoming) = NodeHandle::new();
         inbox.stop();
         assert!(incoming.try_next().is_some());

@@ -59,7 +59,7 @@ pub enum NodeError {
     #[error(transparent)]
     FoundDamage(storage::Error),
     /// The state is outdated, and the disk has no space for the leader's snapshot beside it.
-    #[error("the disk has no space for the leader's snapshot beside the old state")]
+    #[error("the disk has no space for the leader's snapshot in addition to the old state")]
     NoSpaceForSnapshot,
     /// The log or the state machine cannot be opened.
     #[error(transparent)]

@@ -22,7 +22,7 @@ fn exchange_keep_alives(cluster: &mut Cluster, term: Term, ms: u64) {
 }
 
 #[test]
-fn keep_alives_replace_messages_for_a_limited_time() {
+fn keep_alives_alone_keep_the_leader_only_for_a_limited_time() {
     let mut cluster = Cluster::with_leader([1, 2, 3]);
     exchange_keep_alives(&mut cluster, 1, 1400);
     assert_eq!([1, 2].map(|id| cluster.core(id).leader()), [Some(1); 2]);

@@ -243,7 +243,7 @@ fn reads_of_a_plain_set_do_not_count_towards_the_limit() {
 }
 
 #[test]
-fn backlog_refuses_expensive_requests_after_a_restart() {
+fn full_backlog_still_blocks_expensive_requests_after_a_restart() {
     let mut machine = upgraded();
     let gaps = "SETRANGE gaps 500000000 x";
     apply(&mut machine, &[entry(1, 1, &[gaps, "SETRANGE a 16000 x"])]);

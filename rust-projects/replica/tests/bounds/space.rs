@@ -95,7 +95,7 @@ fn leader_with_a_full_disk_transfers_its_leadership() {
 }
 
 #[test]
-fn idle_log_keeps_entries_for_a_follower_while_space_lasts() {
+fn entries_for_a_lagging_follower_stay_until_the_disk_is_full() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
     let common = cluster.servers[&follower].core().last();
@@ -156,7 +156,7 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
 }
 
 #[test]
-fn copy_of_a_value_that_is_not_applied_yet_needs_room() {
+fn copying_an_unapplied_value_needs_free_disk_space() {
     let mut cluster = Cluster::new(|_| {});
     measure(&mut cluster, &[1, 2, 3], 64_000);
     let clients = cluster.writes(cluster.leader(), &[&set(5000), "COPY large other"]);
@@ -201,7 +201,7 @@ fn deletion_after_a_restart_makes_room_for_an_entry() {
 }
 
 #[test]
-fn flushall_is_accepted_behind_many_entries_that_do_not_fit() {
+fn flushall_is_accepted_while_many_entries_wait_for_disk_space() {
     let (mut cluster, _) = with_small_disk(|settings| settings.max_unapplied_entries = 2);
     cluster.writes(1, &[&set(100_000), "DEL a", "DEL b"]);
     assert_eq!(write(&mut cluster, 1, "DEL c"), crate::BUSY);
@@ -211,7 +211,7 @@ fn flushall_is_accepted_behind_many_entries_that_do_not_fit() {
 }
 
 #[test]
-fn change_of_an_expiry_needs_room_for_the_value() {
+fn changing_an_expiry_needs_disk_space_for_the_whole_value() {
     let mut cluster = Cluster::new(|_| {});
     let follower = cluster.follower();
     write(&mut cluster, follower, &set(60_000));
@@ -225,7 +225,7 @@ fn change_of_an_expiry_needs_room_for_the_value() {
 }
 
 #[test]
-fn request_keeps_its_room_until_it_is_applied() {
+fn disk_space_stays_reserved_until_the_request_is_applied() {
     let mut cluster = Cluster::new(|_| {});
     let leader = cluster.leader();
     measure(&mut cluster, &[1, 2, 3], 80_000);
@@ -243,7 +243,7 @@ fn request_keeps_its_room_until_it_is_applied() {
 }
 
 #[test]
-fn dry_runs_between_two_measurements_are_limited() {
+fn dry_runs_are_limited_between_two_disk_space_checks() {
     let mut cluster = Cluster::of(1, 1..=1, |settings| settings.apply_bytes = 1000);
     write(&mut cluster, 1, "SETRANGE gaps 1000000 x");
     for _ in 0..2 {

@@ -102,7 +102,7 @@ fn restarted_cluster_ignores_one_wrong_clock() {
 }
 
 #[test]
-fn upgrade_repairs_a_time_that_was_pushed_ahead() {
+fn upgrade_corrects_a_cluster_time_that_is_in_the_future() {
     let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
     set_all_clocks(&mut cluster, HOUR_MS);
     cluster.writes(cluster.leader(), &["SET other value"; 10]);
@@ -215,7 +215,7 @@ fn expired_keys_stay_gone_when_clocks_are_set_back() {
 }
 
 #[test]
-fn one_search_removes_any_number_of_expired_keys() {
+fn thousands_of_expired_keys_are_removed_in_one_cleanup() {
     let mut cluster = with_expired_keys(2500);
     cluster.pass(21_000);
     let stored = cluster.servers[&1].machine().engine().latest();

@@ -161,7 +161,7 @@ fn watch_notices_exactly_the_changes_of_its_key() {
 }
 
 #[test]
-fn watch_notices_a_change_in_the_same_job() {
+fn watch_detects_a_change_by_an_exec_in_the_same_script_job() {
     let mut cluster = Cluster::new(|_| {});
     let watches = [watch(&mut cluster, 1), watch(&mut cluster, 1)];
     cluster.write(1, "EVAL return 0");

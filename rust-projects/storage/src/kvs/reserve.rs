@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn each_purpose_gets_its_share_of_the_reserve() {
+    fn each_kind_of_write_can_use_only_its_share_of_reserved_space() {
         let disk = FaultFs::new();
         disk.set_capacity(Some(1000));
         let files: Arc<dyn FileSystem> = Arc::new(disk);

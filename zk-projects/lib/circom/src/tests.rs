@@ -267,7 +267,7 @@ fn messages_of_a_witness_program_are_cut_to_1000_characters() {
 }
 
 #[test]
-fn messages_of_a_witness_program_lose_control_characters() {
+fn control_characters_are_removed_from_witness_program_messages() {
     for character in [0x1b, b'\r', 0x7f] {
         assert_eq!(message_of(&chatty(character)), "");
     }

@@ -84,7 +84,7 @@ pub enum KeyDirectoryError {
     #[error("there are no keys in {}: create them first (`setup`), or choose another directory", .0.display())]
     NoKeys(PathBuf),
     /// A file exists already.
-    #[error("{path} exists and is not overwritten: proofs and contracts may depend on it", path = .0.display())]
+    #[error("{path} exists and is not overwritten, because proofs and contracts may depend on it", path = .0.display())]
     Exists(PathBuf),
     /// A file is malformed, or its key must not be used.
     #[error("{}: {source}", path.display())]

@@ -25,7 +25,7 @@ fn note(seed: u64) -> Note {
 }
 
 #[test]
-fn restored_note_is_withdrawn_after_a_restart() {
+fn note_parsed_from_text_can_be_withdrawn_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let open = || Mixer::new(LogEngine::open(dir.path(), Options::small()).unwrap());
     let text = note(1).to_text();

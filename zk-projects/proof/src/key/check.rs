@@ -88,7 +88,9 @@ pub enum ShapeError {
     #[error("coefficient {0} refers to a row or wire that does not exist")]
     Coefficient(usize),
     /// The matrix A does not end with one row for the constant 1 and one row for each public input.
-    #[error("the key lacks the rows for its public inputs: a proof would not depend on them")]
+    #[error(
+        "the key lacks the rows for its public inputs, so a proof would not be tied to the values of these inputs"
+    )]
     PublicRows,
 }
 

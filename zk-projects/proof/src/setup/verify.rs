@@ -81,7 +81,9 @@ pub enum Problem {
     #[error("the contributor's proof of knowledge of the secret is invalid")]
     Proof,
     /// The new delta is not the previous delta times the contributor's secret.
-    #[error("delta does not follow from the previous contribution")]
+    #[error(
+        "delta is not the value from the previous contribution multiplied by the contributor's secret"
+    )]
     Delta,
     /// The secret is not the one that follows from the beacon's value.
     #[error("the contribution does not match the beacon's value")]

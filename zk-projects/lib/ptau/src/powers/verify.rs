@@ -107,10 +107,14 @@ pub enum PowersProblem {
     #[error("the contributor's proof of knowledge of {0:?} is invalid")]
     Proof(Secret),
     /// In G1, the secret after the contribution is not the previous secret times the contributor's factor.
-    #[error("{0:?} in G1 does not follow from the previous contribution")]
+    #[error(
+        "{0:?} in G1 is not the value from the previous contribution multiplied by the contributor's secret"
+    )]
     G1(Secret),
     /// In G2, the secret after the contribution is not the previous secret times the contributor's factor.
-    #[error("{0:?} in G2 does not follow from the previous contribution")]
+    #[error(
+        "{0:?} in G2 is not the value from the previous contribution multiplied by the contributor's secret"
+    )]
     G2(Secret),
     /// The secret is not the one that follows from the beacon's value.
     #[error("{0:?} does not match the beacon's value")]

@@ -242,7 +242,7 @@ async fn memory_for_the_values_that_requests_read_is_limited() {
 }
 
 #[tokio::test]
-async fn changes_count_as_memory_until_they_are_applied() {
+async fn unapplied_changes_count_towards_the_memory_limit() {
     let world = World::new();
     let (store, epoch) = (&world.store, world.epoch());
     let (value, start) = (
@@ -291,7 +291,7 @@ async fn deletion_of_a_range_waits_for_changes_in_progress() {
 }
 
 #[tokio::test]
-async fn key_prewritten_in_two_phases_needs_the_second_phase() {
+async fn repeated_prewrite_keeps_the_two_phase_commit_mode() {
     let world = World::new();
     let start = world.timestamp().await;
     let mut first = prewrite(start, Mode::TwoPhases);

@@ -27,8 +27,8 @@ pub(in crate::kvs::index) struct LeafBuilder {
 }
 
 impl LeafBuilder {
-    /// Creates a builder for about `keys` keys that take `words` words of 8 bytes, with room for `room` more keys of
-    /// similar size.
+    /// Creates a builder for about `keys` keys, whose total size is `words` times 8 bytes. Leaves space for `room`
+    /// more keys of similar size.
     pub(in crate::kvs::index) fn new(keys: usize, words: usize, room: usize) -> Self {
         // A leaf with many old versions gets more room, so that it is copied less often.
         let usual = words.div_ceil(keys.max(1)) * room;

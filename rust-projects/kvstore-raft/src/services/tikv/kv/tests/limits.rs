@@ -59,7 +59,7 @@ async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
 }
 
 #[tokio::test]
-async fn only_the_status_of_a_transaction_lists_its_secondaries() {
+async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
     let world = world().await;
     let request = prewrite(&world, vec![key('x', "d2"); 10_000]).await;
     let lock_ts = request.start_version;
