@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 use tonic::Status;
@@ -44,6 +45,10 @@ const CLIENT_WINDOW_BYTES: u32 = 128 << 10;
 const MAX_STREAMS: u32 = 1024;
 /// The same limit for all other connections. The HTTP/2 server uses memory for a request before the gate can refuse or count it.
 const MAX_STRANGER_STREAMS: u32 = 4;
+/// Number of simultaneous requests that the connections of all TiKV clients share.
+const SHARED_STREAMS: usize = 16 << 10;
+/// Number of simultaneous requests that a TiKV client may have even if the shared ones are taken.
+const MIN_STREAMS: u32 = 16;
 
 /// The services of a listener, and the rules for access to them.
 pub(crate) struct Gate {
@@ -65,6 +70,7 @@ impl Gate {
     pub(crate) async fn serve(self, listener: TcpListener) {
         let table = Table::new(self.max_connections);
         let gate = Arc::new(self);
+        let shared_streams = Arc::new(Semaphore::new(SHARED_STREAMS));
         let mut connections = JoinSet::new();
         let mut checks = time::interval(Duration::from_secs(1));
         loop {
@@ -72,22 +78,25 @@ impl Gate {
                 now = checks.tick() => table.close_overdue(now),
                 (stream, from) = accept(&listener) => {
                     let socket = table.open(stream, from, Instant::now());
-                    connections.spawn(Arc::clone(&gate).serve_connection(socket));
+                    connections.spawn(Arc::clone(&gate).serve_connection(socket, Arc::clone(&shared_streams)));
                 }
             }
             while connections.try_join_next().is_some() {}
         }
     }
 
-    async fn serve_connection(self: Arc<Self>, socket: Socket) {
+    async fn serve_connection(self: Arc<Self>, socket: Socket, shared_streams: Arc<Semaphore>) {
         let connection = Arc::clone(&socket.connection);
         let Some(stream) = self.handshake(socket, &connection).await else {
             return;
         };
         let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
-        let streams = match !connection.knows_token() && (self.blocks_tikv || self.has_only_pages) {
-            true => MAX_STRANGER_STREAMS,
-            false => MAX_STREAMS,
+        let (streams, _share) = if connection.knows_token() {
+            (MAX_STREAMS, None)
+        } else if self.blocks_tikv || self.has_only_pages {
+            (MAX_STRANGER_STREAMS, None)
+        } else {
+            take_streams(&shared_streams)
         };
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().max_buf_size(MAX_HEADER_BYTES);
@@ -212,6 +221,16 @@ impl Gate {
     }
 }
 
+/// Takes an eighth of the free streams for a new connection. Returns the connection's limit, and a value that gives the streams back when it is
+/// dropped.
+fn take_streams(shared: &Semaphore) -> (u32, Option<SemaphorePermit<'_>>) {
+    let wanted = MAX_STREAMS.min(shared.available_permits() as u32 / 8);
+    match shared.try_acquire_many(wanted) {
+        Ok(share) => (wanted.max(MIN_STREAMS), Some(share)),
+        Err(_) => (MIN_STREAMS, None),
+    }
+}
+
 async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
     // Let the earlier connections read their requests, before a burst of new connections replaces them.
     tokio::task::yield_now().await;
@@ -221,5 +240,21 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
             Err(error) => tracing::warn!(%error, "cannot accept a connection"),
         }
         time::sleep(ACCEPT_RETRY_DELAY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn connections_share_a_limited_number_of_streams() {
+        let shared = Semaphore::new(SHARED_STREAMS);
+        let connections: Vec<_> = (0..1000).map(|_| take_streams(&shared)).collect();
+        let total: u32 = connections.iter().map(|(streams, _)| streams).sum();
+        assert!(total < 33_000, "{total}");
+        assert_eq!([connections[0].0, connections[999].0], [1024, 16]);
+        drop(connections);
+        assert_eq!(take_streams(&shared).0, 1024);
     }
 }
