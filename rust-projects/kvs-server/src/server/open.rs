@@ -3,6 +3,7 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use commands::clock::CLOCK_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::{
@@ -45,7 +46,7 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
             Ok(OpenEngine {
                 checkpoint: Some(Arc::new(engine.clone())),
                 engine: Arc::new(engine),
-                stats: Box::new(move || figures(&stats.stats())),
+                stats: Box::new(move || figures(&data_stats(&stats))),
             })
         }
         EngineKind::Sled => without_stats(SledEngine::open(dir, policy)?),
@@ -86,6 +87,14 @@ fn report(recovery: &Recovery) {
             "removed incomplete writes from the end of the log"
         );
     }
+}
+
+/// Returns the statistics of `engine`. The record in which the server saves its time does not count as a key.
+fn data_stats(engine: &LogEngine) -> kvs::Stats {
+    let mut stats = engine.stats();
+    let has_time = engine.latest().contains(CLOCK_KEY).unwrap_or(false);
+    stats.keys = stats.keys.saturating_sub(has_time.into());
+    stats
 }
 
 /// Returns the statistics of the log engine with their names in INFO.
@@ -129,6 +138,16 @@ mod tests {
                 assert_eq!(format(), 2);
             }
         }
+    }
+
+    #[test]
+    fn saved_time_does_not_count_as_a_stored_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let opened = open(None, dir.path(), SyncPolicy::Never).unwrap();
+        for key in [CLOCK_KEY, b"key"] {
+            opened.engine.put(key, b"value").unwrap();
+        }
+        assert!((opened.stats)().contains(&("stored_keys", "1".to_owned())));
     }
 
     #[test]
