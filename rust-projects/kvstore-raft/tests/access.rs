@@ -283,7 +283,7 @@ fn initial_members_use_the_token_in_the_home_directory() {
 }
 
 #[test]
-fn short_token_works_only_if_the_cluster_already_has_it() {
+fn short_token_is_refused_unless_it_is_already_in_use() {
     let place = place(2, 1);
     let mut node = place.start(1);
     place.ask(1, &["SET", "a", "1"]);

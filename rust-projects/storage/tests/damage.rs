@@ -438,7 +438,7 @@ fn wrong_hint_file_with_a_valid_checksum_is_removed() {
 }
 
 #[test]
-fn repairing_and_opening_a_store_remove_the_same_torn_tail() {
+fn repair_removes_the_same_torn_tail_as_open() {
     let fs = sample(false);
     let path = tail(&fs);
     let len = fs.read(&path).unwrap().len() as u64;

@@ -49,8 +49,8 @@ impl Cost {
         lanes: 1,
     };
 
-    /// The highest cost that the client accepts: 1 GiB, 16 passes and lanes. A registry could otherwise block its users by asking for more
-    /// than their machines have.
+    /// The highest cost that the client accepts: 1 GiB of memory, 16 passes and 16 lanes. A registry could otherwise block its users by
+    /// asking for more than their machines have.
     pub const MAXIMUM: Self = Self {
         memory_kib: 1 << 20,
         passes: 16,
