@@ -24,7 +24,7 @@ const IDENTITY: Identity = Identity {
 };
 /// Maximum length of a frame in bytes. Each batch of changes is written as one frame.
 const MOST: usize = 1 << 30;
-/// Maximum length in bytes of a frame whose memory is reused for the next one.
+/// The buffer of a frame is reused for the next frame if it has at most this many bytes.
 const KEEP: usize = 1 << 20;
 
 /// The log of all groups of a node, open for writing. Dropping it has the same effect as killing the process: unsynced

@@ -227,7 +227,8 @@ fn was_continued(parts: &[Part<'_>]) -> bool {
     matches!((before, last), (Content::Batch(_), Content::Footer))
 }
 
-/// Returns the offset of the first invalid bytes that no frame records as durable, and the reason why they are invalid.
+/// Finds the first invalid bytes that start at or after the offset `durable`. Returns their offset and the reason why
+/// they are invalid.
 fn torn(parts: &[Part<'_>], durable: u64) -> Option<(u64, String)> {
     parts.iter().find_map(|part| match part {
         Part::Bad { offset, what, .. } if *offset >= durable => Some((*offset, what.clone())),

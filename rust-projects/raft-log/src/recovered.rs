@@ -17,8 +17,8 @@ pub struct Recovered {
     pub tail: Option<CutTail>,
     /// Damage to data that was recorded as durable, whether or not it affects a group.
     pub damage: Vec<Damage>,
-    /// Health of groups that are not in `groups`. If it is damaged, a group that is missing there may have existed and
-    /// voted.
+    /// Health of the groups that are not in `groups`. If this value reports damage, a group that is missing from
+    /// `groups` may have existed and voted.
     pub unlisted: Health,
 }
 

@@ -50,7 +50,7 @@ struct Gap {
 struct Member {
     state: GroupState,
     entries: BTreeMap<Index, Entry>,
-    /// Number of the last batch up to which it is known whether the group lost records.
+    /// Number of the last batch that was checked for lost records of this group. Any loss up to this batch is known.
     confirmed: u64,
     lost: Option<Lost>,
 }

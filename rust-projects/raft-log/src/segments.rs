@@ -50,7 +50,8 @@ impl Directory {
         Ok(Segment::new(header, file, HEADER_LEN as u64, capacity))
     }
 
-    /// Removes the files of interrupted creations, and lists the segments by id.
+    /// Removes the temporary files that remain when the creation of a segment is interrupted. Returns the segments,
+    /// sorted by id.
     pub(crate) fn list(&self) -> Result<Vec<Found>> {
         let mut found = Vec::new();
         for path in self.files.list(&self.path)? {
@@ -94,8 +95,8 @@ impl Directory {
         segment_path(&self.path, id)
     }
 
-    /// Removes a segment durably. If removals reached the disk in another order, a missing segment would look like
-    /// damage.
+    /// Removes a segment and makes the removal durable. If removals reached the disk out of order, a missing segment
+    /// would look like damage.
     pub(crate) fn remove(&self, id: u32) -> storage::Result<()> {
         self.files.remove(&self.segment_path(id))?;
         self.files.sync_dir(&self.path)

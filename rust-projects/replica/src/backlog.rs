@@ -12,12 +12,12 @@
 
 use crate::decide::Bounds;
 
-/// The backlog in bytes from which expensive requests are refused.
+/// Expensive requests are refused when the backlog has reached this many bytes.
 pub(crate) const MAX_BYTES: u64 = 512 << 20;
-/// The backlog in bytes from which the leader proposes to reset it.
+/// The leader proposes to reset the backlog when it has reached this many bytes.
 pub(crate) const RESET_BYTES: u64 = 32 << 20;
 
-/// Returns the work in bytes from which a request of `request_bytes` bytes is expensive.
+/// Returns the threshold for a request of `request_bytes` bytes: the request is expensive if it reads and writes at least this many bytes.
 pub(crate) fn allowance(request_bytes: usize) -> usize {
     (256 << 10) + 16 * request_bytes
 }

@@ -51,16 +51,16 @@ pub enum ClockMessage {
     Expire,
 }
 
-/// The time at which a server has asked for clocks. The server uses it to recognise replies that are too old.
+/// A request for another server's clocks. The reply contains a copy of it, so that the requesting server can recognise replies that are too old.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockRequest {
-    /// Number of the server's start.
+    /// Number of times that the requesting server has started.
     pub boot: u64,
-    /// The server's monotonic time.
+    /// The requesting server's monotonic time when it sent the request.
     pub sent: Time,
 }
 
-/// The latest reply of another server. Its clocks continue from the times in the reply.
+/// The clocks that another server reported in its latest reply. This server advances them by the time that has passed since then.
 #[derive(Debug)]
 struct Report {
     received: Time,
@@ -77,7 +77,8 @@ pub(crate) struct Clocks {
     /// For each server: the time of its latest reply, even if the reply came too late for `reports`.
     last_replies: BTreeMap<NodeId, Time>,
     next_request: Time,
-    /// The time since which this leader has waited for a majority of equal wall clocks, to start the steady clock.
+    /// The time at which this leader began to wait for the wall clocks of a majority to agree. It waits for that before it starts the steady
+    /// clock.
     waiting_since: Option<Time>,
     majority_jump: JumpDetector,
     /// The time since which this server has been the leader although its wall clock is wrong.
@@ -132,7 +133,7 @@ impl Replica {
         }
     }
 
-    /// Returns whether the cluster version is 0.1, and no entry that waits in the log can raise it.
+    /// Returns true if the cluster version is 0.1 and no unapplied log entry can raise it.
     fn uses_wall_clock(&self) -> bool {
         self.machine.version() == Version::V0_1
             && self.proposed_version.0 != self.core.hard_state().term
@@ -202,7 +203,8 @@ impl Replica {
         }
     }
 
-    /// Sets the steady clock to `own`, or to the median of the voters' clocks if `own` certainly differs from it. The leader's clock breaks a tie.
+    /// Sets the steady clock to `own`, limited to the lower and upper bound of the median of the voters' clocks. With an even number of clocks,
+    /// the leader's clock breaks the tie.
     fn follow_steady_clocks(&mut self, own: SteadyClock) {
         let (id, now) = (self.core.id(), self.now.time);
         let bounds = |node| match node == id {

@@ -38,13 +38,13 @@ pub(crate) struct Bounds {
     /// Limit on the total size of the request's changes, and a separate limit of the same size on the replies of its writing commands. The changes
     /// and the replies are kept in memory until the whole request is executed.
     pub(crate) written: usize,
-    /// Size of the request's changes from which further writing commands are refused without being executed. Applies since version 0.2.
+    /// Once the request's changes have reached this size, further writing commands are refused without being executed. Applies since version 0.2.
     pub(crate) written_before_command: usize,
     /// Limit on the data that the writing commands read, in bytes.
     pub(crate) read_by_writes: usize,
     /// Limit on the data that the reading commands read, in bytes. The server cannot do anything else while they run.
     pub(crate) read_by_reads: usize,
-    /// Limit on the values that one command reads outside of the log, in bytes.
+    /// Limit on the size of the values that one command reads, in bytes. Applies to requests that are not in the log.
     pub(crate) read_by_one_read: usize,
     /// If true, a value with chunks counts as read as soon as a writing command finds it, so that the command cannot build a long reply first.
     pub(crate) counts_whole_values: bool,
@@ -101,7 +101,7 @@ pub(crate) struct Decided {
     pub(crate) read_bytes: usize,
     /// For a request in the log: the number of bytes that every server reads and writes for it. It is equal on all servers.
     pub(crate) work: usize,
-    /// For a read outside of the log: the steady time from which all keys that it found expired are expired. 0 if there were none.
+    /// For a read that is not in the log: the steady time at which the last of the expired keys that it found has expired. 0 if it found none.
     pub(crate) expired_from_ms: u64,
 }
 
@@ -403,8 +403,9 @@ impl Budget {
         );
     }
 
-    /// Raises the count of read bytes to at least `before`, the count before the command, plus the size of `reply`. Gaps in a large value need
-    /// memory and time, although they are not read from the engine. A failed MGET counts as the longest reply, because it builds that first.
+    /// Raises the count of read bytes to at least `before` plus the size of `reply`. `before` is the count before the command. The reply counts
+    /// because gaps in a large value need memory and time, although they are not read from the engine. A failed MGET counts as a reply of the maximum
+    /// size, because MGET builds its reply before it fails.
     fn charge_reply(&self, command: &Command<'_>, reply: &Reply, before: usize) {
         let built = match reply {
             Reply::Error(_) if command.name() == "MGET" => MAX_REPLY_BYTES,

@@ -183,7 +183,7 @@ pub struct Settings {
     /// Maximum number of bytes that one call of [`crate::Replica::step`] reads and writes to apply log entries, and that it reads to answer read
     /// requests. The next call continues with the remaining entries and requests.
     pub apply_bytes: usize,
-    /// The engine's data is made durable each time after this many bytes of entries were applied.
+    /// Number of bytes of applied entries after which the engine's data is made durable again.
     pub flush_bytes: usize,
     /// The log is compacted when its applied entries have this many bytes.
     pub compact_bytes: usize,

@@ -19,9 +19,9 @@ use crate::watches::{self, KnownWatches};
 const MAX_ENTRY_BYTES: usize = 32 << 20;
 /// Maximum size of a change in a log entry, without its key and value.
 const OP_OVERHEAD_BYTES: usize = 11;
-/// Time in scripts after which a job leaves its other requests to the next job, so that the waiting writes can continue.
+/// When a job has run scripts for this long, it leaves its remaining requests to the next job, so that the waiting writes can continue.
 const JOB_TIME: Duration = Duration::from_millis(20);
-/// Number of bytes read and written after which a job leaves its other requests to the next job.
+/// When a job has read and written this many bytes, it leaves its remaining requests to the next job.
 const JOB_BYTES: usize = 8 << 20;
 
 /// The result of a request that the leader has executed, as it is stored in the log.
@@ -58,7 +58,7 @@ impl std::fmt::Debug for Job {
 pub struct JobResult {
     /// The last log entry in the state on which the requests were executed.
     pub(crate) base: LogId,
-    /// The time at which the requests were executed. With a later time in their entries, a key could expire between two of them.
+    /// The time at which the requests were executed. Their log entries must have this time: otherwise a key could expire between two requests.
     pub(crate) stamp_ms: u64,
     /// The results of the first requests of the job, at least one.
     pub(crate) executed: Vec<Option<Executed>>,

@@ -106,7 +106,7 @@ pub(crate) struct Effects {
     read_bytes: usize,
 }
 
-/// The state machine's own values, in contrast to the users' data.
+/// The metadata that the state machine stores in addition to the users' data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MachineMetadata {
     /// The cluster version.
@@ -260,7 +260,7 @@ impl Machine {
         Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
-    /// Returns true if one [`Body::Advance`] at the time `now` may not remove all expired keys.
+    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] might not remove all of them.
     pub(crate) fn has_many_expired(&self, now: StoreTime) -> Result<bool, MachineError> {
         Ok(keyspace::count_due(self.engine.latest(), now, MAX_EXPIRED)? == MAX_EXPIRED)
     }
@@ -307,7 +307,7 @@ impl Machine {
         Ok((applied, effects))
     }
 
-    /// Returns to the state that the engine contains, after the engine has refused a batch.
+    /// Reloads the state from the engine. Called after the engine has refused a batch.
     pub(crate) fn reload(&mut self) -> Result<(), MachineError> {
         *self = Self::open(Arc::clone(&self.engine), &self.own.configuration)?;
         Ok(())

@@ -41,7 +41,8 @@ struct Waiting {
     client: Client,
     question: Question,
     given_up: Time,
-    /// The steady time at which the read was first executed. A repeated read keeps it, so that it does not wait for more and more keys.
+    /// The steady time at which the read was first executed. A retry uses the same time, so that it does not have to wait for the removal of keys
+    /// that have expired since then.
     executed_ms: Option<u64>,
 }
 

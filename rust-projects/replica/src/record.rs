@@ -20,7 +20,7 @@ use crate::upgrade::{decode_version, version_byte};
 pub struct RequestId {
     /// The server that received the request from the client.
     pub node: NodeId,
-    /// Number of the server's start, which increases with each restart.
+    /// Number of times that the server had started when it received the request.
     pub boot: u64,
     /// Number of the request since the server's start, from 1.
     pub sequence: u64,

@@ -18,7 +18,7 @@ use crate::sessions::WINDOW;
 struct Pending {
     client: Client,
     request: Request,
-    /// Numbers of the attempts to send this request whose outcome is unknown: each may be in the log, or may get into it.
+    /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may be in the log now or later.
     open: BTreeSet<u64>,
     /// Term and leader of the last attempt; `None` before the first attempt, and after a refused attempt.
     given: Option<(Term, NodeId)>,
@@ -40,7 +40,7 @@ pub(crate) struct Requests {
     last_sequence: u64,
     /// Number of attempts to send a request since this server's start, over all requests.
     attempts: u64,
-    /// For each server that forwarded requests, the number of its latest start and of its latest attempt.
+    /// The latest forwarded attempt from each server, as a pair: how many times that server has started, and the number of the attempt.
     seen: BTreeMap<NodeId, (u64, u64)>,
 }
 
@@ -225,7 +225,7 @@ impl Replica {
         Ok(())
     }
 
-    /// Tells the servers that made these attempts that they will never be in the log.
+    /// Tells the servers that made these attempts that the attempts will never be in the log.
     pub(crate) fn refuse_attempts(
         &mut self,
         attempts: impl IntoIterator<Item = Attempt>,
@@ -304,8 +304,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Handles the answer that the receiver of a forwarded request did not propose it. If the leader was busy or had no space, and no other attempt can be in the log,
-    /// the client gets this refusal.
+    /// Handles a `NotProposed` message: the receiver of a forwarded request did not propose it. Passes the refusal to the client if the leader was
+    /// busy or had no disk space, and no other attempt of the request can be in the log.
     pub(crate) fn not_proposed(&mut self, boot: u64, sequence: u64, attempt: u64, why: Refused) {
         let Some(pending) = self
             .requests

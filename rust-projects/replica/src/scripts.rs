@@ -35,7 +35,7 @@ use crate::watches;
 
 /// Maximum number of scripts in one job.
 const MAX_JOB_REQUESTS: usize = 1024;
-/// Memory of the waiting scripts, and separately of the waiting writes, at which further ones are refused.
+/// Memory limit in bytes for each of the two queues: waiting scripts and waiting writes. A full queue refuses further requests.
 const MAX_QUEUE_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

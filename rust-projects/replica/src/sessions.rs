@@ -53,8 +53,8 @@ impl Sessions {
         true
     }
 
-    /// Returns whether a request was applied. `node` is the server that received the request, `boot` is the number of this server's start, and
-    /// `sequence` is the number of the request since this start. Returns false if the server has started again since then, and a newer request was
+    /// Returns whether a request was applied. `node` is the server that received the request, `boot` is the number of times that it had started,
+    /// and `sequence` is the number of the request since that start. Returns false if the server has restarted since then and a newer request was
     /// applied.
     pub(crate) fn was_applied(&self, node: NodeId, boot: u64, sequence: u64) -> bool {
         let session = self.0.get(&node).filter(|session| session.boot == boot);

@@ -20,7 +20,7 @@ use crate::machine::{Effects, MachineError};
 use crate::record::{Body, Record, Request};
 use crate::replica::Replica;
 
-/// The available space divided by this number is the *room*: the number of bytes that unfinished writes may have. Each write is stored twice, in
+/// The available space divided by this number is the *room*: the maximum total size of unfinished writes, in bytes. Each write is stored twice, in
 /// the log and in the engine, and several servers may share a disk.
 const ROOM_DIVISOR: u64 = 8;
 /// Room in bytes that is enough for every request.
@@ -32,7 +32,8 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 /// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
-/// A small amount of disk space, in bytes. Less room counts as scarce, and a smaller gain is not worth trimming an idle log or changing the leader.
+/// A small amount of disk space, in bytes. Space is scarce if the room is below this amount. The server does not trim an idle log or change the
+/// leader to gain less than this amount.
 const SMALL_BYTES: u64 = 1 << 20;
 
 /// A measurement of a server's disk. All numbers are bytes.
@@ -317,7 +318,7 @@ impl Replica {
         fits
     }
 
-    /// Returns `None` for entries that contain no write of a client.
+    /// Returns the purpose of the client's write in `entry`, or `None` if the entry does not contain such a write.
     fn purpose_of_entry(&self, entry: &Entry) -> Option<Purpose> {
         let Payload::Command(command) = &entry.payload else {
             return None;
@@ -410,7 +411,7 @@ fn purpose_of_executed(executed: &Executed) -> Purpose {
     Purpose::of(&executed.batch).min(Purpose::Deletion)
 }
 
-/// Ignores scripts: their purpose is known only after their execution.
+/// Returns the purpose of the request's writing commands. Ignores scripts, because their purpose is known only after they have run.
 fn purpose_of(request: &Request) -> Purpose {
     let commands = request
         .iter()

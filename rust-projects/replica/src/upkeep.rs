@@ -23,7 +23,7 @@ pub(crate) struct Maintenance {
     unflushed_bytes: usize,
     flushing: bool,
     flushed: Index,
-    /// The last entry to remove after the next flush, even if the log is short.
+    /// If set, the log is compacted up to this index after the next flush, even if the log is below its size limit.
     pub(crate) trim_to: Option<Index>,
     /// Size of the applied entries in the log, in bytes.
     log_bytes: usize,
@@ -186,8 +186,8 @@ impl Replica {
         (end > self.core.compacted().index).then(|| LogId::new(term, end))
     }
 
-    /// Returns the last entry that can be deleted although followers that are receiving a snapshot need the entries after it. Returns `None` if no
-    /// such follower needs an entry up to `end`. Does not keep more than `pin_bytes` bytes of entries for a follower.
+    /// Returns the last entry that can be deleted without losing entries that a follower needs after it has received its snapshot. Returns `None` if
+    /// these followers do not need any entry up to `end`. Keeps at most `pin_bytes` bytes of entries for a follower.
     fn pinned(&mut self, end: Index) -> Option<Index> {
         let mut pins = std::mem::take(&mut self.upkeep.pins);
         let matched: BTreeMap<_, _> = self.core.matched().collect();

@@ -17,7 +17,7 @@ use storage::Op;
 
 use crate::record::Request;
 
-/// Maximum memory for the watched keys of all clients. A watch that no EXEC uses stays until newer ones need its memory.
+/// Maximum memory for the watched keys of all clients. If EXEC is never called for a watch, the watch stays until newer ones need its memory.
 const MAX_BYTES: usize = 32 << 20;
 /// Approximate memory of a watch in addition to its keys.
 const OVERHEAD_BYTES: usize = 1024;

@@ -48,7 +48,7 @@ pub struct Requests {
     /// True while the client may send only small requests, because it has not authenticated.
     is_restricted: bool,
     client: Arc<Client>,
-    /// The next request if it contains a password that is delayed, and the remaining delay.
+    /// The next request and its remaining delay, if the request contains a password and must wait before the password is checked.
     delayed: Option<(Request, Duration)>,
     error: Option<ProtocolError>,
 }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 /// Minimum time between two log lines about the same kind of event.
 const INTERVAL: Duration = Duration::from_secs(10);
 
-/// Decides which events of one kind are logged.
+/// A rate limit for the log lines about one kind of event.
 #[derive(Debug, Default)]
 pub(crate) struct LogLimit {
     last_line: Option<Instant>,

@@ -14,7 +14,7 @@ use storage::{Batch, KeyRange, Reader, Result};
 use crate::script::Script;
 
 const MAX_BYTES: u64 = 8 << 20;
-/// Bytes that each script counts in addition to its text. This limits the number of scripts.
+/// Number of bytes added to the size of each script when the cache's size limit is checked. This also limits the number of scripts.
 const OVERHEAD_BYTES: u64 = 1024;
 const HASH_DIGITS: usize = 40;
 

@@ -29,7 +29,7 @@ pub(crate) fn decode(lua: &Lua, text: &[u8], guard: &Guard) -> mlua::Result<Valu
 struct Builder<'a> {
     lua: &'a Lua,
     guard: &'a Guard,
-    /// The error of Lua that ended the parsing.
+    /// The Lua error that stopped the parser.
     failure: &'a Cell<Option<mlua::Error>>,
 }
 

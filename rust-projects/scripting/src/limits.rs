@@ -12,9 +12,9 @@ pub(crate) const MAX_TIME: Duration = Duration::from_secs(1);
 pub(crate) const MAX_MEMORY_BYTES: usize = 64 << 20;
 /// Maximum size of a script's changes, of its reply, and of each command that it calls. These are kept outside of Lua's memory.
 pub(crate) const MAX_DATA_BYTES: usize = 16 << 20;
-/// Bytes that each change, argument and item of a reply counts in addition to its content.
+/// Number of bytes added to the size of each change, argument and reply item when the size limit is checked.
 pub(crate) const ITEM_BYTES: usize = 64;
-/// Maximum number of tables inside each other in a reply.
+/// Maximum nesting depth of the tables in a reply.
 pub(crate) const MAX_DEPTH: usize = 30;
 
 /// The reason why a script was stopped.

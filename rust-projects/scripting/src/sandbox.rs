@@ -22,12 +22,12 @@ use crate::{Clock, Failure, Result, bit, convert, json, pattern};
 const SCRIPT_NAME: &str = "@user_script";
 /// Number of Lua instructions between two checks of the time. It is small, because one instruction can copy or compare megabytes.
 const CHECK_INSTRUCTIONS: u32 = 4;
-/// Memory for compiled scripts and garbage above which the state is not used for another script.
+/// If compiled scripts and garbage use more than this many bytes, the Lua state is not reused for the next script.
 const MAX_KEPT_BYTES: usize = 8 << 20;
-/// Number of calls on the stack that are searched for the script's line.
+/// Maximum number of stack frames that are searched to find the script's current line.
 const MAX_SEARCHED_CALLS: usize = 16;
 
-/// The error reply to `redis.call`, as an error of Lua.
+/// An error reply to `redis.call`, wrapped as a Lua error.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 struct CommandError(String);
@@ -38,7 +38,7 @@ pub(crate) struct Sandbox {
     run: Function,
     /// The compiled scripts by their hash.
     compiled: Table,
-    /// Lua's parser does not protect the script's name from the garbage collector (CVE-2025-49844). This reference does.
+    /// A reference that keeps the script's name alive. Lua's parser does not protect the name from the garbage collector (CVE-2025-49844).
     _name: LuaString,
     lua: Lua,
 }
