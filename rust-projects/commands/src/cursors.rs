@@ -15,9 +15,9 @@ use crate::local::hash;
 
 /// Maximum memory for remembered cursors, in bytes. The oldest cursors are dropped first.
 const MAX_BYTES: usize = 8 << 20;
-/// Number of bytes that each key counts in addition to its length, towards `MAX_BYTES` and `SEARCH_BYTES`.
+/// Number of bytes added to the length of each key for the limits `MAX_BYTES` and `SEARCH_BYTES`.
 const KEY_COST_BYTES: usize = 128;
-/// Size of the keys after which a search pauses until the client's next SCAN, in bytes. This is about 30,000 short keys.
+/// A search pauses until the client's next SCAN after it has read this many bytes of keys. This is about 30,000 short keys.
 const SEARCH_BYTES: usize = 4 << 20;
 
 /// The latest cursors of a server.

@@ -157,7 +157,7 @@ impl Evictor {
     }
 }
 
-/// Takes the first of `candidates` until their size reaches `goal_bytes`.
+/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`.
 fn choose(
     reader: &dyn Reader,
     candidates: impl Iterator<Item = Result<Bytes>>,

@@ -13,7 +13,7 @@ use crate::keyspace::{Column, KEY_OVERHEAD_BYTES};
 use crate::recency::Recency;
 use crate::{Database, Result};
 
-/// Size of the filter for keys with extra records, in bytes. After one million such keys, it is wrong for 6 % of the other keys.
+/// Size of the filter for keys with extra records, in bytes. With one million such keys, its false positive rate is 6 %.
 const FILTER_BYTES: usize = 2 << 20;
 
 /// The state that a server keeps in memory for the commands of all connections. It is not replicated, and it does not affect the changes that a

@@ -16,7 +16,7 @@ pub(crate) enum TimeUnit {
 }
 
 impl TimeUnit {
-    /// Returns `number` units in milliseconds, or `None` if they are out of range.
+    /// Converts `number` from this unit to milliseconds. Returns `None` if the result is out of range.
     pub(crate) fn in_ms(self, number: i64) -> Option<i64> {
         match self {
             Self::Seconds => number.checked_mul(1000),

@@ -42,7 +42,7 @@ fn cost(key: &[u8]) -> u64 {
 }
 
 impl Recency {
-    /// Creates an empty order for data with a memory limit of `data_bytes`.
+    /// Creates an empty list of used keys, for data with a memory limit of `data_bytes`.
     pub(crate) fn new(data_bytes: u64) -> Self {
         Self {
             max_bytes: data_bytes.saturating_mul(2),

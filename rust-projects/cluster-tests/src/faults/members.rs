@@ -47,7 +47,7 @@ impl Members {
         1..=self.addrs.len()
     }
 
-    /// Returns the id of the node that currently uses the addresses with the number `place`.
+    /// Returns the id of the node that is currently at `place`.
     pub(crate) fn id(&self, place: Node) -> usize {
         self.ids[&place]
     }
@@ -59,7 +59,7 @@ impl Members {
         new
     }
 
-    /// Deletes the data of the node that uses the addresses with the number `place`. The node must not be running.
+    /// Deletes the data of the node at `place`. The node must not be running.
     pub(crate) fn forget_data(&self, place: Node) -> Result<()> {
         match std::fs::remove_dir_all(node_dir(&self.dir, place)) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
@@ -69,8 +69,8 @@ impl Members {
         }
     }
 
-    /// Returns the command that starts the node on the addresses with the number `place`. The node must already be a member or an initial member. The
-    /// node connects to the other nodes through proxies.
+    /// Returns the command that starts the node at `place`. The node must already be a member or an initial member. The node connects to
+    /// the other nodes through proxies.
     pub(crate) fn command(&self, place: Node) -> Result<Command> {
         let mut command = self.common_command(place)?;
         command.arg("--token-file").arg(initial_token(&self.dir));
@@ -81,8 +81,8 @@ impl Members {
         Ok(command)
     }
 
-    /// Returns the command that starts a new node on the addresses with the number `place`. The new node joins the cluster. The node learns
-    /// the addresses of the other nodes from a member.
+    /// Returns the command that starts a new node at `place`. The new node joins the cluster, and learns the addresses of the other nodes
+    /// from a member.
     pub(crate) fn joining_command(&self, place: Node) -> Result<Command> {
         let other = place % self.addrs.len() + 1;
         let mut command = self.common_command(place)?;
@@ -109,8 +109,7 @@ impl Members {
         node_dir(&self.dir, place).join("TOKEN")
     }
 
-    /// Runs a command of `kvs-admin cluster` through the node on the addresses with the number `place`. The inner result contains the error message
-    /// if the command fails.
+    /// Runs a command of `kvs-admin cluster` through the node at `place`. The inner result contains the error message if the command fails.
     pub(crate) async fn order(
         &self,
         place: Node,
@@ -133,12 +132,12 @@ impl Members {
     }
 }
 
-/// Returns the data directory for the node on the addresses with the number `place`.
+/// Returns the data directory of the node at `place`.
 pub(crate) fn node_dir(dir: &Path, place: Node) -> PathBuf {
     dir.join(format!("node-{place}")).join("data")
 }
 
-/// Returns the wall clock for the node on the addresses with the number `place`, or `None` if libfaketime is not installed.
+/// Returns the wall clock of the node at `place`, or `None` if libfaketime is not installed.
 pub(crate) fn node_clock(dir: &Path, place: Node) -> Option<FakeClock> {
     FakeClock::new(&dir.join(format!("node-{place}.clock")))
 }

@@ -36,7 +36,7 @@ pub(crate) struct Rule {
     pub(crate) break_number: u64,
 }
 
-/// A link that leads through a proxy. Dropping it closes the proxy.
+/// A link that goes through a proxy. Dropping it closes the proxy.
 pub(crate) struct Link {
     /// Address on which the proxy accepts connections.
     pub(crate) addr: SocketAddr,

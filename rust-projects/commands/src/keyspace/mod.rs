@@ -57,9 +57,10 @@ pub const VALUE_OVERHEAD_BYTES: usize = 1 + TIME_BYTES;
 const TIME_BYTES: usize = 8;
 /// The engine key of the next unused id for chunks.
 const NEXT_ID_KEY: &[u8] = &[0xc0];
-/// Number of bytes that each record counts in addition to its key and value, for the memory that the server needs to find it.
+/// Number of bytes added to the size of each record's key and value, to account for the memory that the server needs to find the
+/// record.
 const RECORD_OVERHEAD_BYTES: u64 = 64;
-/// Maximum number of expired keys that a count examines, so that it is fast even if many keys expire at once.
+/// Maximum number of expired keys to examine when keys are counted, so that counting is fast even if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
 /// Returns the value of `key` unless it has expired at `now`.

@@ -7,8 +7,8 @@ use super::chunks::{CHUNK_BYTES, Chunks};
 use super::{Content, Head, encode};
 use crate::{Context, Overlay, Result, Version};
 
-/// Maximum length of a value that is written again when a part of it or its expiry changes, in bytes. The first such change moves a longer value to
-/// chunks.
+/// Maximum length, in bytes, of a value that is rewritten completely when a part of it or its expiry changes. A longer value is moved to
+/// chunks at the first such change.
 const MAX_REWRITTEN_BYTES: usize = 16 << 10;
 
 /// A key that a command is about to change, and the head that is stored for it.
@@ -33,7 +33,8 @@ impl<'a> Slot<'a> {
         })
     }
 
-    /// Prepares to replace the value of `key`. Reads the head only if the key may have extra records, so [`Slot::head`] can miss a value.
+    /// Prepares to replace the value of `key`. Reads the head only if the key may have extra records, so [`Slot::head`] can return `None`
+    /// although the key exists.
     pub(crate) fn blind(context: &'a Context<'a>, key: &'a [u8]) -> Result<Self> {
         if context.version > Version::V0_1 && context.local.may_have_extra_records(key) {
             return Self::read(context, key);

@@ -46,7 +46,8 @@ pub struct Topology {
 }
 
 impl Topology {
-    /// Returns the topology of a server without replicas. It has the default name of a cluster, so an application needs one configuration for both.
+    /// Returns the topology of a server without replicas. It has the default name of a cluster, so an application can use the same
+    /// configuration for a single server and a cluster.
     pub fn single(addr: SocketAddr) -> Self {
         Self {
             name: "keyproof".to_owned(),
@@ -228,7 +229,7 @@ fn state(node: &Endpoint, name: &str, role: &str) -> impl Iterator<Item = (&'sta
     .into_iter()
 }
 
-/// Returns the number of a node with 40 digits, which is the length of an id in Redis.
+/// Formats a node's number with 40 digits, which is the length of an id in Redis.
 fn redis_id(node: u64) -> String {
     format!("{node:040}")
 }

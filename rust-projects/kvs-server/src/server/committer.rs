@@ -19,7 +19,7 @@ use resp_server::prometheus::Durations;
 use storage::{Durability, Seq, SyncPolicy};
 use tokio::sync::Notify;
 
-/// Error: a commit failed, so its replies must not be sent. After a restart, its changes may exist or not.
+/// Error: a commit failed, so its replies must not be sent. After a restart, its changes may or may not exist.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("UNKNOWN outcome: after a restart of the server, the change may exist or not ({cause})")]
 pub(crate) struct OutcomeUnknown {

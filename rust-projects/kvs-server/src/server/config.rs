@@ -220,8 +220,8 @@ impl Config {
         }
     }
 
-    /// Returns the maximum size of a request or a reply in bytes: half of the memory budget, because the server needs a copy of each message. A
-    /// further MiB leaves space for the key of a value of this size.
+    /// Returns the maximum size of a request or a reply in bytes: half of the memory budget, because the server needs a copy of each
+    /// message. One more MiB is added, so that a value of this size fits together with its key.
     pub(crate) fn max_message_bytes(&self) -> usize {
         self.clients.client_memory_bytes() / 2 + (1 << 20)
     }

@@ -139,7 +139,7 @@ pub(crate) struct Pipeline<'a> {
 }
 
 impl Pipeline<'_> {
-    /// Returns the number of bytes that the requests so far have read from the engine. Each record counts 256 bytes more than it has.
+    /// Returns the number of bytes that the requests so far have read from the engine. Each record counts as its size plus 256 bytes.
     pub(crate) fn read_bytes(&self) -> usize {
         self.read_bytes.load(Ordering::Relaxed)
     }

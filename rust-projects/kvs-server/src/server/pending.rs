@@ -120,7 +120,7 @@ pub(crate) struct View<'a> {
     pub(crate) read_bytes: &'a AtomicUsize,
 }
 
-/// Bytes that each record counts in addition to its size, for the time to read it.
+/// Number of bytes added to the size of each record, to account for the time that a read takes.
 const RECORD_BYTES: usize = 256;
 
 /// Adds a record that was read to the number of bytes read.

@@ -71,7 +71,7 @@ pub(crate) struct Guard {
     pub(crate) client_tls: Option<TlsAcceptor>,
     /// Certificates for connections with other nodes and operators.
     pub(crate) credentials: Credentials,
-    /// True if TiKV clients are refused, because they would get around the authentication of Redis clients.
+    /// True if TiKV clients are refused, because they would bypass the authentication of Redis clients.
     pub(crate) blocks_tikv: bool,
 }
 

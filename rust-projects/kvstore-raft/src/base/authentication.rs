@@ -117,7 +117,8 @@ impl Authenticator {
         self.tokens.get().map(|[current, _]| current)
     }
 
-    /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding them closes those that this side has opened.
+    /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding them closes all such connections that this
+    /// side has opened.
     pub(crate) fn allow_old_nodes(&self, is_allowed: bool) {
         self.allows_old_nodes.send_replace(is_allowed);
     }
@@ -274,7 +275,7 @@ impl Session {
             .to_vec()
     }
 
-    /// Returns the token with which `side` has made `proof`. Compares in constant time.
+    /// Returns the token that `side` used to compute `proof`. Compares in constant time.
     fn find_token<'a>(&self, tokens: &'a [Token], side: &[u8], proof: &[u8]) -> Option<&'a Token> {
         let message = [side, &self.0].concat();
         tokens

@@ -21,9 +21,9 @@ use tokio::time::{self, Instant, Sleep};
 
 use crate::base::handshake::LogRateLimiter;
 
-/// Maximum time for which a connection is pending.
+/// Maximum time for which a connection may stay pending, that is, without sending the headers of a request.
 const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection that receives nothing is closed after this time, or at the latest after twice this time. gRPC clients answer pings,
+/// Timeout of a connection that receives nothing. The connection is closed after one to two times this duration. gRPC clients answer pings,
 /// so their connections stay open.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
 
@@ -186,7 +186,7 @@ impl Connection {
         self.knows_token.load(Ordering::Relaxed)
     }
 
-    /// Admits the connection of a member, even if clients use all their connections.
+    /// Admits the connection of a member, even if clients have reached their limit on connections.
     pub(crate) fn admit_member(&self) {
         self.admit(self.table.max_connections * 3 / 4);
     }

@@ -43,18 +43,19 @@ const MAX_HTTP2_HEADER_BYTES: u32 = 4 << 10;
 const CLIENT_WINDOW_BYTES: u32 = 128 << 10;
 /// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds back further requests.
 const MAX_STREAMS: u32 = 1024;
-/// The same limit for all other connections. The HTTP/2 server uses memory for a request before the gate can refuse or count it.
+/// Maximum number of simultaneous requests on any other connection. The HTTP/2 server uses memory for a request before the gate can refuse
+/// or count it.
 const MAX_STRANGER_STREAMS: u32 = 4;
 /// Number of simultaneous requests that the connections of all TiKV clients share.
 const SHARED_STREAMS: usize = 16 << 10;
-/// Number of simultaneous requests that a TiKV client may have even if the shared ones are taken.
+/// Number of simultaneous requests that a TiKV client may have even if all shared requests are in use.
 const MIN_STREAMS: u32 = 16;
 
 /// The services of a listener, and the rules for access to them.
 pub(crate) struct Gate {
     pub(crate) routes: axum::Router,
     pub(crate) authenticator: Authenticator,
-    /// True if requests of TiKV clients are refused, because they would get around the password.
+    /// True if requests of TiKV clients are refused, because they would bypass the password.
     pub(crate) blocks_tikv: bool,
     /// True for the metrics port, which has no gRPC services.
     pub(crate) has_only_pages: bool,

@@ -10,7 +10,7 @@ use raft::{
 };
 use replica::{ClockMessage, ClockRequest, Member, PeerMessage, RequestId};
 
-/// The error that a field of a message is missing or invalid. Contains the name of the field.
+/// An error: a field of a message is missing or invalid. Contains the name of the field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("a message between nodes has no valid {0}")]
 pub(crate) struct Incomplete(&'static str);
@@ -144,7 +144,8 @@ pub(crate) fn decode(message: pb::Message) -> Result<PeerMessage> {
     })
 }
 
-/// Checks the texts of a member before they enter the replicated state, from where they reach logs, files and clients.
+/// Checks the text fields of a member before they are stored in the replicated state, because they later appear in
+/// logs, files and replies to clients.
 ///
 /// # Errors
 /// [`Incomplete`]: an address or the version is invalid.

@@ -287,7 +287,8 @@ fn incomplete(options: &str) -> TlsError {
     TlsError(format!("{options} must be used together: pass all or none"))
 }
 
-/// Returns the error that the file of the command-line option `option` does not contain what is expected, such as a private key.
+/// Returns the error for a file that does not have the expected content, such as a private key. `option` is the command-line option that
+/// names the file.
 fn unexpected(option: &str, path: &Path, wanted: &str, error: &dyn Error) -> TlsError {
     let path = path.display();
     TlsError(format!(

@@ -100,7 +100,7 @@ fn empty(files: &dyn FileSystem, dir: &Path) -> storage::Result<()> {
 }
 
 impl StateDirs {
-    /// Opens the engine in use, or creates one. Deletes the files that remained of other engines after a crash. All engines get `options`.
+    /// Opens the engine in use, or creates one. Deletes the files of other engines that a crash left behind. All engines get `options`.
     ///
     /// # Errors
     /// [`StateError`].
@@ -150,7 +150,7 @@ impl StateDirs {
         self.0.places().live.1.as_ref().ok()?.damage()
     }
 
-    /// Adapts the reserve to the amount of data, and measures the disk. `log_bytes` is the size of the log's files.
+    /// Adapts the reserve to the amount of data, and measures the disk space. `log_bytes` is the size of the log's files.
     pub(crate) fn measure(&self, log_bytes: u64) -> Space {
         let Inner {
             dir,

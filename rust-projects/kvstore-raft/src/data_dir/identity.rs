@@ -45,7 +45,7 @@ pub(crate) struct Identity {
     pub(crate) cluster: Option<u128>,
 }
 
-/// The lock of a data directory, and the files and directories that this start has created.
+/// The lock of a data directory, and the files and directories that the node has created during this startup.
 pub(crate) struct Claim {
     _lock: Box<dyn Send>,
     /// Each path comes before its parent.

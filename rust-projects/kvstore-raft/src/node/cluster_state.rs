@@ -35,7 +35,8 @@ pub(crate) struct ClusterState {
 }
 
 impl ClusterState {
-    /// Returns the known addresses of the members. An open stream overrides `registry`, which is outdated while this node lacks log entries.
+    /// Returns the known addresses of the members. The address from an open stream overrides the one in `registry`, because `registry` is
+    /// outdated while this node lacks log entries.
     pub(crate) fn addresses(&self, registry: &Registry) -> BTreeMap<NodeId, String> {
         let stored = registry
             .members()

@@ -79,7 +79,7 @@ impl Quota {
         u32::try_from(bytes.min(self.limit.bytes)).unwrap_or(u32::MAX)
     }
 
-    /// Takes one request with a size of `bytes` from the quota. Returns `None` if too little is left.
+    /// Reserves quota for one request of size `bytes`. Returns `None` if too little is left.
     pub(crate) fn try_enter(&self, bytes: usize) -> Option<Permit> {
         let count = Arc::clone(&self.count).try_acquire_owned().ok()?;
         let bytes = Arc::clone(&self.bytes).try_acquire_many_owned(self.cost(bytes));
@@ -89,7 +89,7 @@ impl Quota {
         })
     }
 
-    /// Takes one request with a size of `bytes` from the quota. Waits until enough is left.
+    /// Reserves quota for one request of size `bytes`. Waits until enough is left.
     async fn enter(&self, bytes: usize) -> Permit {
         const OPEN: &str = "the semaphores of a quota are never closed";
         let count = Arc::clone(&self.count).acquire_owned().await;
@@ -155,7 +155,7 @@ pub(crate) enum NodeRequest {
     Order(Order, ResponseSender),
     /// Asks for a snapshot of the whole state, for a backup.
     Export(oneshot::Sender<Result<Snapshot, MachineError>>),
-    /// A peer's message that this node was removed from the cluster.
+    /// A peer reports that this node was removed from the cluster.
     Removed,
     /// Asks the node to stop, after handing over leadership if possible.
     Stop,
@@ -286,8 +286,8 @@ impl RequestReceiver {
         self.0.queues().take()
     }
 
-    /// Drops the requests that need not wait for the end of a repair. Otherwise they would pile up, and a received snapshot would keep the disk
-    /// space that the repair needs. Requests of Redis clients stay, because they have a quota.
+    /// Drops the queued requests that do not have to be kept until a repair ends. Otherwise they would pile up, and a received snapshot
+    /// would keep the disk space that the repair needs. Requests of Redis clients stay, because they have a quota.
     pub(super) fn drop_during_repair(&self) {
         let must_wait = |(request, _): &Item| {
             matches!(
@@ -473,7 +473,7 @@ impl NodeHandle {
         self.answer(None, order).await
     }
 
-    /// Sends a request and returns its answer. The request uses the part `place` of the quota until it is answered. Returns
+    /// Sends a request and returns its answer. The request holds `place`, its part of the quota, until it is answered. Returns
     /// [`Answer::Unknown`] if the node stops first.
     async fn answer(
         &self,

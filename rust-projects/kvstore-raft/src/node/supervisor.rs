@@ -101,7 +101,8 @@ impl Supervisor {
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.
     ///
-    /// If the snapshot does not fit beside the old state, tries to delete the old state, unless it `is_usable`. The repair then has no time limit.
+    /// If the disk has no space for both the snapshot and the old state, and `is_usable` is false, tries to delete the old state. Once the
+    /// old state is deleted, the repair has no time limit.
     fn repair(&self, is_usable: bool) -> Result<bool, NodeError> {
         let request = pb::FetchRequest {
             min_index: compacted_index(&self.config.data_dir, self.config.segment_bytes)?,

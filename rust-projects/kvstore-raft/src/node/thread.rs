@@ -38,7 +38,7 @@ use crate::data_dir::safe_points;
 const MAX_BATCH: usize = 4096;
 /// Maximum time for processing requests between two syncs of the log, so that slow reads do not delay heartbeats.
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
-/// Maximum time that the thread waits for a request, and usual time between two measurements of the disk.
+/// Maximum time that the thread waits for a request, and usual time between two measurements of the disk space.
 const MAX_WAIT: Duration = Duration::from_millis(100);
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_ROOM: u64 = 1 << 20;
@@ -101,10 +101,10 @@ pub(crate) struct Node {
     replica: Replica,
     log: RaftLog,
     states: StateDirs,
-    /// Writes and a purge that the log has not accepted yet. On a full disk, they wait here.
+    /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a purge waits in `purge`.
     unwritten: Vec<(raft_log::GroupId, raft::Write)>,
     purge: Option<(raft::LogId, raft::Configuration)>,
-    /// Time of the last measurement of the disk, and the last applied entry at that time.
+    /// Time of the last measurement of the disk space, and the last applied entry at that time.
     measured: Option<(Duration, Index)>,
     is_disk_full: bool,
     peers: Peers,

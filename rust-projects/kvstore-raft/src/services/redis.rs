@@ -98,7 +98,7 @@ struct ClientHandler {
     database: Database,
     /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction must be aborted.
     watches: Option<Vec<raft::Index>>,
-    /// Says whether the connection stays open after the last step.
+    /// The action after the last step: keep the connection open, or close it.
     next: Next,
 }
 

@@ -74,7 +74,7 @@ fn epoch(epoch: Epoch) -> metapb::RegionEpoch {
     }
 }
 
-/// Returns the error that this node does not lead, with the leader if it is known.
+/// Returns an error which says that this node is not the leader. It names the leader, if known.
 pub(super) fn not_leader(view: &ClusterState) -> errorpb::Error {
     let leader = view.standing.leader;
     let other = leader.filter(|leader| *leader != view.identity.node);
@@ -88,7 +88,7 @@ pub(super) fn not_leader(view: &ClusterState) -> errorpb::Error {
     }
 }
 
-/// Returns the error that the region has changed, with the current region.
+/// Returns an error which says that the region has changed. It contains the current region.
 pub(super) fn epoch_not_match(view: &ClusterState) -> errorpb::Error {
     errorpb::Error {
         message: "the region has changed".into(),

@@ -130,7 +130,8 @@ pub(super) struct Store {
     /// Size of the values that the running requests have read, and of their changes.
     pub(super) used_bytes: Arc<AtomicUsize>,
     pub(super) to_leader: LeaderChannel,
-    /// Taken exclusively by the deletion of a range, which has no latches. All other changes share it from their snapshot until they are applied.
+    /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
+    /// the time it takes its snapshot until it is applied.
     deleting: Arc<RwLock<()>>,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
@@ -142,7 +143,7 @@ pub(super) struct State {
     /// Channels that tell the waiting requests that they hold all of their latches.
     behind: HashMap<Ticket, oneshot::Sender<()>>,
     in_flight: ConcurrencyManager,
-    /// The last term in which `in_flight` was told up to which timestamp clients may have read under earlier leaders.
+    /// The last term in which `in_flight` received an upper bound on the timestamps of reads under earlier leaders.
     synced_in: Term,
     /// The last term in which a majority confirmed this node's leadership, and the engine that contains all commits of earlier leaders. The
     /// reference to the engine is weak, so that the owner can close the engine.
@@ -154,8 +155,8 @@ pub(super) struct State {
 #[derive(Clone, Copy)]
 pub(super) enum Reads {
     Limited,
-    /// For the requests that garbage collection needs, which must succeed however many versions a key has. Such a request must have few
-    /// keys, each only once, and must not keep the values that it reads.
+    /// For the requests that garbage collection needs, which must succeed even if a key has very many versions. Such a request must have
+    /// few keys, each only once, and must not keep the values that it reads.
     Unlimited,
 }
 
@@ -528,8 +529,8 @@ impl Store {
         Ok(())
     }
 
-    /// Applies changes that delete ranges, while no other change is between its snapshot and the log. Otherwise a commit could write a record
-    /// whose value is deleted. Without an `epoch`, the changes do not depend on the region.
+    /// Applies changes that delete ranges, at a time when no other change has taken its snapshot but not reached the log yet. Otherwise a
+    /// commit could write a record whose value is deleted. Without an `epoch`, the changes do not depend on the region.
     ///
     /// # Errors
     /// [`Failure`].

@@ -25,7 +25,8 @@ type Result<T> = std::result::Result<T, Failure>;
 /// Maximum time to wait for a lock, even if the client asks for more. Afterwards the client checks whether the lock's owner is still alive.
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
-/// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that meets the primary's lock reads them all.
+/// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that finds the lock on the primary key reads
+/// them all.
 const MAX_SECONDARIES: usize = 10_000;
 const MAX_SECONDARIES_BYTES: usize = 1 << 20;
 
@@ -110,8 +111,8 @@ fn bounded(pairs: Vec<Pair>) -> Result<Vec<pb::KvPair>> {
     checked.collect()
 }
 
-/// Checks the length of the primary key, and the total size of the locks. Each lock repeats the primary key, so they may be much larger
-/// than the request.
+/// Checks the length of the primary key, and the total size of the locks. Each lock repeats the primary key, so the locks may be much
+/// larger than the request.
 fn locks_must_fit(keys: usize, primary: &[u8]) -> Result<()> {
     route::check_key_length(primary)?;
     let bytes = keys.saturating_mul(primary.len());

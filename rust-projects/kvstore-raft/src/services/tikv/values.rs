@@ -101,7 +101,8 @@ pub(super) struct Swap {
     pub(super) now_ms: u64,
 }
 
-/// True if the new value was written, and the previous value, if there was one.
+/// The result of a compare-and-swap: a flag that is true if the new value was written, and the
+/// previous value, if any.
 pub(super) type Swapped = (bool, Option<Bytes>);
 
 impl percolator::Request for Swap {

@@ -28,7 +28,7 @@ impl Waiters {
         self.shown = shown;
     }
 
-    /// Adds a request of the transaction `start_ts` to the queue of a lock. The result completes when it is the request's turn.
+    /// Adds a request of the transaction `start_ts` to the queue of a lock. The returned channel wakes the request when it may retry.
     ///
     /// # Errors
     /// [`Deadlock`]: the transaction would wait for itself.

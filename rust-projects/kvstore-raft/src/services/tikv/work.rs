@@ -17,11 +17,12 @@ const GLANCE: usize = 256;
 const RECORD_BYTES: usize = 64 << 10;
 /// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;
-/// A request may always use this number of bytes, however much the other requests use.
+/// A request may always use this number of bytes, no matter how much the other requests use.
 const MIN_BYTES: usize = 1 << 20;
 /// Each record counts as at least this number of bytes, so that the limit on bytes also limits the time of a request.
 const MIN_RECORD_BYTES: usize = 32;
-/// Only the part of a key beyond this length counts as read. So a scan can pass millions of deleted keys of an ordinary length.
+/// Only the part of a key beyond this length counts towards the read limit. So a scan can skip millions of deleted keys of an ordinary
+/// length.
 const SHORT_KEY_BYTES: usize = 256;
 
 /// Runs a request to completion, even if the caller is cancelled.
@@ -59,14 +60,14 @@ pub(super) fn look<T, E>(
     run_blocking(|| work(view))
 }
 
-/// The part of the memory for all requests that one request uses. Dropping it returns the memory.
+/// One request's share of the memory budget of all requests. Dropping it releases the share.
 pub(super) struct Memory {
     all_bytes: Arc<AtomicUsize>,
     own_bytes: AtomicUsize,
 }
 
 impl Memory {
-    /// Counts `bytes` more.
+    /// Adds `bytes` to the memory that this request uses.
     ///
     /// # Errors
     /// [`Failure::ReplyTooLong`] if the request uses too much, [`Failure::Busy`] if all requests together do.
@@ -127,7 +128,7 @@ struct LimitedReader<'a, F> {
     may_read: F,
 }
 
-/// Returns `record` if it `is_allowed`.
+/// Returns `record` if `is_allowed` is true, and an error otherwise.
 fn allowed<T>(is_allowed: bool, record: T) -> storage::Result<T> {
     // No client sees this error: the function that has set the limit replaces it.
     is_allowed.then_some(record).ok_or_else(|| Error::Backend {
