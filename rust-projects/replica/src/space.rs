@@ -34,6 +34,14 @@ const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
 /// A small amount of disk space, in bytes. Less room counts as scarce, and a smaller gain is not worth trimming an idle log or changing the leader.
 const SMALL_BYTES: u64 = 1 << 20;
+/// The engine key of the safe points of TiKV's garbage collection.
+const SAFE_POINTS_KEY: &[u8] = b"s";
+/// The first byte of the engine keys of locks, as in the crate `percolator`.
+const LOCK_COLUMN: &[u8] = b"l";
+/// The first byte of the engine keys of commit and rollback records.
+const WRITE_COLUMN: &[u8] = b"w";
+/// Length of a rollback record in bytes. Commit records are longer.
+const ROLLBACK_BYTES: usize = 2;
 
 /// A measurement of a server's disk. All numbers are bytes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -290,8 +298,30 @@ impl Replica {
         match batch.ops() {
             // Transactions need new timestamps to read, and a new safe point to free space. Both overwrite one small record.
             [Op::Put { key, value }] if value.len() <= 256 && exists(key) => Purpose::Deletion,
+            [Op::Put { key, .. }] if key == SAFE_POINTS_KEY => Purpose::Deletion,
+            _ if self.ends_transactions(batch) => Purpose::of(batch).max(Purpose::Deletion),
             _ => Purpose::of(batch),
         }
+    }
+
+    /// Returns true if `batch` only commits or rolls back transactions, and may use the reserve. Garbage collection must do this first.
+    fn ends_transactions(&self, batch: &Batch) -> bool {
+        let (mut locks, mut commits, mut rollbacks) = (0, 0, 0);
+        for op in batch.ops() {
+            match op {
+                Op::Put { key, .. } if !key.starts_with(WRITE_COLUMN) => return false,
+                Op::Put { value, .. } if value.len() == ROLLBACK_BYTES => rollbacks += 1,
+                Op::Put { .. } => commits += 1,
+                Op::Delete { key } if key.starts_with(LOCK_COLUMN) => locks += 1,
+                Op::Delete { .. } | Op::DeleteRange { .. } => {}
+            }
+        }
+        // Clients can roll back any number of keys that have no lock. These records must leave half of the reserve for deletions unused.
+        let has_spare_reserve = self.disks.own.is_some_and(|own| {
+            let kept = own.reserved.saturating_sub(own.reserved_for_deletions) / 2;
+            kept + 2 * (self.disks.spent + batch_bytes(batch) as u64) <= own.reserved_for_deletions
+        });
+        commits + rollbacks <= locks || (commits == 0 && has_spare_reserve)
     }
 
     /// Returns false if this follower has no space for the entries in `message`. The leader sends them again later.

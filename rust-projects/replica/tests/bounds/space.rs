@@ -6,7 +6,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use raft::{Configuration, NodeId, Refused};
-use replica::{Answer, Event, Recovered, Replica, Settings, Space};
+use replica::{Answer, Changes, Event, Recovered, Replica, Settings, Space};
+use storage::Batch;
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
 use wire::Reply;
@@ -61,6 +62,41 @@ fn full_disks_refuse_values_but_accept_deletions() {
         write(&mut cluster, follower, &set(5000)),
         Some(one(Reply::OK))
     );
+}
+
+#[test]
+fn full_disks_accept_the_writes_that_garbage_collection_needs() {
+    let long_key = "w".repeat(600);
+    for (what, key, value_bytes, removes_lock, is_accepted) in [
+        ("first safe point", "s", 9, false, true),
+        ("safe points of services", "s", 500, false, true),
+        ("rollback of a lock", "w1", 2, true, true),
+        ("commit of a lock", "w2", 20, true, true),
+        ("rollback without a lock", "w3", 2, false, true),
+        ("large rollback without a lock", &long_key, 2, false, false),
+        ("large rollback of a lock", &long_key, 2, true, true),
+        ("commit without a lock", "w4", 20, false, false),
+        ("new value", "d5", 300, true, false),
+        ("new lock", "l6", 20, false, false),
+    ] {
+        let mut cluster = Cluster::new(|_| {});
+        let Answer::Leads(lead) = cluster.ask(Event::Lead) else {
+            panic!("there is no leader");
+        };
+        let (term, server) = (lead.term, &cluster.servers[&cluster.leader()]);
+        let epoch = server.machine().region().epoch;
+        measure(&mut cluster, &[1, 2, 3], 0);
+        let mut batch = Batch::new();
+        batch.put(key.to_owned(), vec![0; value_bytes]);
+        if removes_lock {
+            batch.delete("lock");
+        }
+        let changes = Changes { term, epoch, batch };
+        match cluster.ask(|client| Event::Decided(vec![(client, changes)])) {
+            Answer::Done(_) => assert!(is_accepted, "{what}"),
+            answer => assert_eq!((Some(answer), is_accepted), (FULL, false), "{what}"),
+        }
+    }
 }
 
 #[test]
