@@ -47,7 +47,7 @@ impl Policy {
 pub struct MemoryLimit {
     /// Maximum of [`keyspace::used_bytes`].
     pub max_bytes: u64,
-    /// The keys to remove above this size.
+    /// Selects the keys to remove if the data exceeds the limit.
     pub policy: Policy,
 }
 

@@ -20,7 +20,7 @@ const MAX_READS_BYTES: usize = 1 << 20;
 /// The keys that were used since the server started.
 #[derive(Debug, Default)]
 pub(crate) struct Recency {
-    /// The number of the last use of each key.
+    /// For each key, the sequence number of its latest use.
     last_use: BTreeMap<Bytes, u64>,
     /// The same keys, ordered by their last use. The flag is true if this use was a read.
     by_use: BTreeMap<u64, (Bytes, bool)>,

@@ -21,7 +21,7 @@ pub fn info_number(port: u16, field: &str) -> u64 {
     value.unwrap_or_else(|| panic!("no number for {field} in {info}"))
 }
 
-/// Lets 30 clients each hold more than 8 MiB in a server that runs with `--max-client-memory-mib 16`, in several ways.
+/// Tests a server that runs with `--max-client-memory-mib 16`: each of 30 clients makes it buffer more than 8 MiB, in several ways.
 ///
 /// # Panics
 /// Panics unless the server closes all but one of these clients, stays small, and still serves a client with small requests.

@@ -29,7 +29,7 @@ fn cost(store: &Store, line: &str) -> (u64, usize) {
 }
 
 #[test]
-fn commands_about_a_large_key_do_not_touch_its_value() {
+fn key_commands_do_not_read_or_copy_a_large_value() {
     let store = with_large_value(Version::LATEST);
     for line in
         "EXPIRE k 5,PERSIST k,STRLEN k,EXISTS k,TTL k,DEL k,RENAME k j,SET k 1,SCAN 0".split(',')

@@ -48,7 +48,7 @@ pub(crate) struct Identity {
 /// The lock of a data directory, and the files and directories that the node has created during this startup.
 pub(crate) struct Claim {
     _lock: Box<dyn Send>,
-    /// Each path comes before its parent.
+    /// The created paths. A path comes before its parent directory.
     created: Vec<PathBuf>,
 }
 

@@ -141,7 +141,7 @@ impl Supervisor {
             }
         }
         tracing::error!(
-            "cannot repair the state: start another node of the cluster and name it with --peer, or restore a backup"
+            "cannot repair the state: start another node of the cluster and pass its address with --peer, or restore a backup"
         );
         Ok(false)
     }

@@ -351,7 +351,7 @@ impl ClientHandler {
         group.commands.push(request);
     }
 
-    /// Returns the kind of a request: a write if `writes` is true, and otherwise a read. After READONLY, it is a stale read.
+    /// Returns `Write` if `writes` is true. Otherwise returns `Read`, or `StaleRead` after READONLY.
     fn kind(&self, writes: bool) -> Consistency {
         match (writes, self.session.reads_stale()) {
             (true, _) => Consistency::Write,

@@ -136,7 +136,7 @@ fn a_key_with_any_of_its_points_or_sizes_changed_is_refused() {
 }
 
 #[test]
-fn a_key_with_any_point_of_its_lists_changed_is_refused() {
+fn key_is_refused_if_any_listed_point_changes() {
     type List = fn(&mut ProvingKey) -> &mut Vec<G1Affine>;
     let multiplier = Multiplier::new();
     let lists: [(InvalidKey, List); 5] = [
