@@ -82,6 +82,7 @@ async fn status(
     epoch: Epoch,
     region: &KeyRange,
 ) -> Result<TxnStatus> {
+    let _permit = store.resolving.acquire().await;
     let (now, force_two_phases) = (check.now, check.force_two_phases);
     match store.change_unlimited(check.clone(), epoch).await {
         Err(Failure::Refused(Refusal::TxnNotFound { .. })) => {
@@ -286,6 +287,7 @@ async fn resolve_all(
 ) -> Result<()> {
     let mut range = region.clone();
     loop {
+        let _permit = store.resolving.acquire().await;
         let view = store.view(epoch).await?;
         let locks = look(&*view, |view| {
             locks_of(view, &range, fates, RESOLVED_TOGETHER)

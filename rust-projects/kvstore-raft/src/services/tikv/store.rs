@@ -33,7 +33,7 @@ use proto::tikv::errorpb;
 use raft::{Refused, Term};
 use replica::{Answer, Changes, Epoch, Lead, StateEngine};
 use storage::{Batch, Limits, Op, Reader};
-use tokio::sync::{OwnedRwLockReadGuard, RwLock, oneshot};
+use tokio::sync::{OwnedRwLockReadGuard, RwLock, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::api::KnownApi;
@@ -119,6 +119,9 @@ impl From<storage::Error> for Failure {
     }
 }
 
+/// Maximum number of requests that check or resolve locks at the same time.
+const MAX_RESOLVING: usize = 32;
+
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
     shared: Shared,
@@ -133,6 +136,8 @@ pub(super) struct Store {
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
     /// the time it takes its snapshot until it is applied.
     deleting: Arc<RwLock<()>>,
+    /// Limits the number of requests that check or resolve the locks of other transactions. Each can hold megabytes of keys while it waits.
+    pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
 }
@@ -195,6 +200,7 @@ impl Store {
             used_bytes: Arc::default(),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
+            resolving: Semaphore::new(MAX_RESOLVING),
             changing_points: Arc::default(),
         }
     }
@@ -462,7 +468,7 @@ impl Store {
     /// nothing is to be changed, confirms the leadership instead.
     pub(super) async fn finish<T>(
         &self,
-        held: Held,
+        mut held: Held,
         term: Term,
         epoch: Epoch,
         decided: Result<Decided<T>, Failure>,
@@ -470,6 +476,8 @@ impl Store {
         let decided = match decided {
             Ok(decided) if !decided.changes.is_empty() => decided,
             other => {
+                // The reply may contain the values that the request has read, so they still count.
+                let _memory = held.memory.take();
                 drop(held);
                 self.confirm(term).await?;
                 return other.map(|decided| decided.reply);
