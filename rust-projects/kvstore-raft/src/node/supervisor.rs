@@ -111,8 +111,11 @@ impl Supervisor {
         };
         let (began, mut is_deleted) = (Instant::now(), false);
         // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
-        while !self.peers().is_empty() && (is_deleted || began.elapsed() < REPAIR_TIMEOUT) {
-            for (peer, client) in self.peers() {
+        while (is_deleted || began.elapsed() < REPAIR_TIMEOUT)
+            && let peers = self.peers()
+            && !peers.is_empty()
+        {
+            for (peer, client) in peers {
                 if self.incoming.is_stop_requested() {
                     return Ok(false);
                 }
@@ -134,6 +137,7 @@ impl Supervisor {
                     reason = status.message(),
                     "did not get a copy of the state"
                 );
+                // A peer that is down refuses at once, so without a pause this loop would flood the log.
                 std::thread::sleep(PAUSE);
                 if snapshots::is_disk_full(&status) && !is_usable && !is_deleted {
                     is_deleted = self.delete_state(client)?;
