@@ -4,15 +4,15 @@
 
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
 use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
-use gadgets::circuit::{CircuitBuilder, Variable};
+use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::poseidon;
 use gadgets::sha256::{self, Word};
 use mixer::Withdraw;
+use proof::circuit;
 use proof::r1cs::{R1cs, Term};
-use proof::statement::{self, PrivateInputs, Statement};
+use proof::statement::Statement;
 use serde::{Deserialize, Serialize};
 
 use crate::{Result, doing};
@@ -50,15 +50,17 @@ impl Circuit {
         match self {
             Self::Mixer => {
                 let (public, private) = Withdraw::example(&mut OsRng);
-                statement::constraints::<Withdraw>(&public, &private)
+                circuit::constraints::<Withdraw>(&public, &private)
             }
-            Self::Sha256 => statement::constraints_of(|system| sha256_preimage(system, &[0; 16])),
+            Self::Sha256 => circuit::constraints_of(&[Fr::from(0); 2], |circuit| {
+                sha256_preimage(circuit, &[0; 16])
+            }),
             Self::Synthetic { domain_log2 } => {
                 Ok(synthetic_constraints(synthetic_rows(domain_log2)))
             }
-            Self::Poseidon => {
-                statement::constraints_of(|system| poseidon_preimage(system, [Fr::from(0); 2]))
-            }
+            Self::Poseidon => circuit::constraints_of(&[Fr::from(0)], |circuit| {
+                poseidon_preimage(circuit, [Fr::from(0); 2])
+            }),
         }
         .map_err(doing("make the constraints"))
     }
@@ -70,15 +72,15 @@ impl Circuit {
         match self {
             Self::Mixer => {
                 let (public, private) = Withdraw::example(&mut OsRng);
-                Box::new(move || {
-                    statement::witness::<Withdraw>(&public, &private).map_err(failed())
-                })
+                Box::new(move || circuit::witness::<Withdraw>(&public, &private).map_err(failed()))
             }
             Self::Sha256 => {
                 let message: [u32; 16] = std::array::from_fn(|_| OsRng.next_u32());
                 Box::new(move || {
-                    statement::witness_of(|system| sha256_preimage(system, &message))
-                        .map_err(failed())
+                    circuit::witness_of(&sha256_halves(&message), |circuit| {
+                        sha256_preimage(circuit, &message)
+                    })
+                    .map_err(failed())
                 })
             }
             Self::Synthetic { domain_log2 } => {
@@ -89,8 +91,10 @@ impl Circuit {
             Self::Poseidon => {
                 let numbers = [Fr::rand(&mut OsRng), Fr::rand(&mut OsRng)];
                 Box::new(move || {
-                    statement::witness_of(|system| poseidon_preimage(system, numbers))
-                        .map_err(failed())
+                    circuit::witness_of(&[poseidon::hash(&numbers)], |circuit| {
+                        poseidon_preimage(circuit, numbers)
+                    })
+                    .map_err(failed())
                 })
             }
         }
@@ -109,25 +113,29 @@ pub(crate) fn circom_input() -> Result<serde_json::Value> {
     Ok(document)
 }
 
+/// Returns the SHA-256 hash of a message as two numbers of 128 bits.
+fn sha256_halves(message: &[u32; 16]) -> [Fr; 2] {
+    let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
+    let digest = sha256::digest(&bytes);
+    [0, 16].map(|at| {
+        Fr::from(u128::from_be_bytes(std::array::from_fn(|byte| {
+            digest[at + byte]
+        })))
+    })
+}
+
 /// Builds a circuit for the knowledge of 64 bytes with a given SHA-256 hash. The public inputs are two numbers of 128 bits, which are the
 /// halves of the hash.
 fn sha256_preimage(
-    system: &ConstraintSystemRef<Fr>,
+    circuit: &CircuitBuilder,
     message: &[u32; 16],
-) -> std::result::Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let bytes: Vec<u8> = message.iter().flat_map(|word| word.to_be_bytes()).collect();
-    let digest = sha256::digest(&bytes);
-    let halves = [0, 16].map(|at| {
-        let half: [u8; 16] = std::array::from_fn(|byte| digest[at + byte]);
-        circuit.public(Fr::from(u128::from_be_bytes(half)))
-    });
+) -> std::result::Result<(), SynthesisError> {
+    let halves: [Variable; 2] = circuit.public_inputs();
     let words: std::result::Result<Vec<_>, _> = message
         .iter()
-        .map(|word| Word::private(&circuit, *word))
+        .map(|word| Word::private(circuit, *word))
         .collect();
-    let inputs = PrivateInputs::allocated(system);
-    let hash = sha256::hash_variables(&circuit, &words?)?;
+    let hash = sha256::hash_variables(circuit, &words?)?;
     for (half, words) in halves.into_iter().zip(hash.chunks_exact(4)) {
         let shift = Fr::from(1_u64 << 32);
         let joined = words
@@ -135,23 +143,20 @@ fn sha256_preimage(
             .fold(Variable::constant(Fr::from(0)), |joined, word| {
                 joined.times(shift).plus(word.number())
             });
-        circuit.enforce_equal(&joined, &half?)?;
+        circuit.enforce_equal(&joined, &half)?;
     }
-    Ok(inputs)
+    Ok(())
 }
 
 /// Builds a circuit for the knowledge of two numbers with a given Poseidon hash. The public input is the hash.
 fn poseidon_preimage(
-    system: &ConstraintSystemRef<Fr>,
+    circuit: &CircuitBuilder,
     numbers: [Fr; 2],
-) -> std::result::Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let public = circuit.public(poseidon::hash(&numbers))?;
-    let [one, two] = numbers.map(|number| circuit.private(number));
-    let inputs = PrivateInputs::allocated(system);
-    let hash = poseidon::hash_variables(&circuit, &[one?, two?])?;
-    circuit.enforce_equal(&hash, &public)?;
-    Ok(inputs)
+) -> std::result::Result<(), SynthesisError> {
+    let [public] = circuit.public_inputs();
+    let [one, two] = numbers.map(|number| circuit.private_input(number));
+    let hash = poseidon::hash_variables(circuit, &[one?, two?])?;
+    circuit.enforce_equal(&hash, &public)
 }
 
 /// Returns the number of constraints that fill the domain. The domain also needs one row for the constant 1 and one for the public input.

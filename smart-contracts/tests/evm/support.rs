@@ -10,10 +10,10 @@ use alloy_sol_types::{SolCall, SolValue};
 use ark_bn254::Fr;
 use ark_ec::CurveGroup;
 use ark_ff::{BigInteger, Field, PrimeField};
-use ark_relations::gr1cs::{ConstraintSystemRef, LinearCombination, SynthesisError, Variable};
 use ark_std::rand::SeedableRng;
+use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use proof::circuit::{constraints_of, witness_of};
 use proof::key::{Origin, VerifyingKey};
-use proof::statement::{PrivateInputs, constraints_of, witness_of};
 use proof::verify::Proof;
 use rand_chacha::ChaCha20Rng;
 use smart_contracts::abi::Batch;
@@ -72,18 +72,13 @@ pub(crate) fn context(encoded: &[u8]) -> U256 {
 }
 
 /// Adds a constraint `x * a = b` for each public input x. The prover can choose a and b, so every x is accepted.
-fn synthesize(
-    system: &ConstraintSystemRef<Fr>,
-    inputs: &[Fr],
-) -> Result<PrivateInputs, SynthesisError> {
-    let of = |variable: Variable| LinearCombination::from(variable);
-    for input in inputs.iter().copied() {
-        let x = system.new_input_variable(|| Ok(input))?;
-        let a = system.new_witness_variable(|| Ok(Fr::from(3)))?;
-        let b = system.new_witness_variable(|| Ok(input * Fr::from(3)))?;
-        system.enforce_r1cs_constraint(|| of(x), || of(a), || of(b))?;
+fn synthesize(circuit: &CircuitBuilder) -> Result<(), SynthesisError> {
+    for x in circuit.all_public_inputs() {
+        let a = circuit.private_input(Fr::from(3))?;
+        let b = circuit.private_input(x.value() * Fr::from(3))?;
+        circuit.enforce_product(x, &a, &b)?;
     }
-    Ok(PrivateInputs::allocated(system))
+    Ok(())
 }
 
 /// A prover that can prove any values of the public inputs.
@@ -98,7 +93,7 @@ impl Prover {
 
     pub(crate) fn with_seed(inputs: usize, seed: u64) -> Self {
         let inputs = vec![Fr::from(0); inputs];
-        let constraints = constraints_of(|system| synthesize(system, &inputs)).unwrap();
+        let constraints = constraints_of(&inputs, synthesize).unwrap();
         let mut random = ChaCha20Rng::seed_from_u64(seed);
         let key = proof::setup::insecure_setup(&constraints, &mut random).unwrap();
         Self(proof::prove::Prover::new(key).unwrap())
@@ -110,7 +105,7 @@ impl Prover {
 
     pub(crate) fn prove(&self, inputs: &[U256]) -> Proof {
         let inputs: Vec<Fr> = inputs.iter().copied().map(number).collect();
-        let wires = witness_of(|system| synthesize(system, &inputs)).unwrap();
+        let wires = witness_of(&inputs, synthesize).unwrap();
         let mut random = ChaCha20Rng::seed_from_u64(2);
         self.0.prove(&wires, &mut random).unwrap()
     }

@@ -18,7 +18,7 @@
 //! # How it works
 //!
 //! ```text
-//! x = private(3)        x = 1*w1          value 3
+//! x = private_input(3)  x = 1*w1          value 3
 //! y = 2x + 1            y = 2*w1 + 1*one  value 7
 //! z = product(x, y)     z = 1*w2          value 21,   constraint  (w1) * (2 w1 + one) = (w2)
 //! ```
@@ -26,9 +26,12 @@
 //! If only a witness is needed ([`ConstraintSystemRef::should_construct_matrices`] is false), the linear combinations are not recorded,
 //! which saves most of the work.
 
+use std::cell::Cell;
+
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field};
-use ark_relations::gr1cs::{self, ConstraintSystemRef, LinearCombination, SynthesisError};
+pub use ark_relations::gr1cs::SynthesisError;
+use ark_relations::gr1cs::{self, ConstraintSystemRef, LinearCombination};
 
 /// A linear combination of the wires of a constraint system, together with its value.
 #[derive(Debug, Clone)]
@@ -170,10 +173,12 @@ fn merged(
 }
 
 /// A circuit under construction: wires are allocated and constrained through it.
-#[derive(Debug, Clone)]
+#[derive(Debug)]
 pub struct CircuitBuilder {
     system: ConstraintSystemRef<Fr>,
     records: bool,
+    public_inputs: Vec<Variable>,
+    private_inputs: Cell<u32>,
 }
 
 impl CircuitBuilder {
@@ -183,20 +188,73 @@ impl CircuitBuilder {
         Self {
             system: system.clone(),
             records: system.should_construct_matrices(),
+            public_inputs: Vec::new(),
+            private_inputs: Cell::new(0),
         }
     }
 
-    /// Allocates a public input. Allocate all public inputs in the statement's order, before any other variable.
+    /// Creates a builder, and allocates the public inputs with the given values.
     ///
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
-    pub fn public(&self, value: Fr) -> Result<Variable, SynthesisError> {
-        let variable = self.system.new_input_variable(|| Ok(value))?;
-        Ok(self.variable(value, variable))
+    pub fn with_public_inputs(
+        system: &ConstraintSystemRef<Fr>,
+        values: &[Fr],
+    ) -> Result<Self, SynthesisError> {
+        let mut builder = Self::new(system);
+        for value in values {
+            let variable = system.new_input_variable(|| Ok(*value))?;
+            builder
+                .public_inputs
+                .push(builder.variable(*value, variable));
+        }
+        Ok(builder)
     }
 
-    /// Allocates a private value, without a constraint on it.
+    /// Returns the public inputs, in the order of the statement.
+    ///
+    /// # Panics
+    ///
+    /// If the circuit does not have exactly `N` public inputs.
+    #[must_use]
+    pub fn public_inputs<const N: usize>(&self) -> [Variable; N] {
+        assert_eq!(self.public_inputs.len(), N, "number of public inputs");
+        std::array::from_fn(|index| self.public_inputs[index].clone())
+    }
+
+    /// Returns the public inputs of a circuit whose number of inputs is known only at run time.
+    #[must_use]
+    pub fn all_public_inputs(&self) -> &[Variable] {
+        &self.public_inputs
+    }
+
+    /// Allocates a private input: a value that the prover may choose. The audit shows that the inputs determine all other variables.
+    ///
+    /// # Errors
+    ///
+    /// If arkworks' constraint system returns an error.
+    ///
+    /// # Panics
+    ///
+    /// If the circuit already has a computed variable. The `.r1cs` format requires that all inputs come first.
+    pub fn private_input(&self, value: Fr) -> Result<Variable, SynthesisError> {
+        let count = self.private_inputs.get();
+        assert!(
+            self.system.num_witness_variables() == count as usize,
+            "allocate all private inputs before the first computed variable"
+        );
+        self.private_inputs.set(count + 1);
+        self.private(value)
+    }
+
+    /// Returns the number of private inputs.
+    #[must_use]
+    pub fn private_input_count(&self) -> u32 {
+        self.private_inputs.get()
+    }
+
+    /// Allocates a computed variable, without a constraint on it. The caller must add constraints that determine its value.
     ///
     /// # Errors
     ///

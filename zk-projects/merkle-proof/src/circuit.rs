@@ -8,52 +8,36 @@
 //! | signal | 1 |
 
 use ark_bn254::Fr;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
-use gadgets::circuit::{CircuitBuilder, Variable};
+use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::context;
 use gadgets::merkle::{Path, PathVariables, path_root};
 use gadgets::nullifier::scoped_variables;
 use gadgets::poseidon::hash_variables;
-use proof::statement::PrivateInputs;
+use proof::circuit::R1csCircuit;
 
-use crate::statement::{Private, Public, PublicValue, ValuePath, leaf_of};
+use crate::statement::{Membership, Private, PublicMembership, ValuePath, leaf_of};
 
-pub(crate) fn membership(
-    system: &ConstraintSystemRef<Fr>,
-    public: &Public,
-    private: &Private,
-) -> Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let root = circuit.public(public.root)?;
-    let nullifier = circuit.public(public.nullifier)?;
-    let scope = circuit.public(public.scope)?;
-    let signal = circuit.public(public.signal)?;
-    let secret = circuit.private(private.secret)?;
-    let path = allocate(&circuit, private.secret, private.position, &private.path)?;
-    let inputs = PrivateInputs::allocated(system);
+impl R1csCircuit for Membership {
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let [root, nullifier, scope, signal] = circuit.public_inputs();
+        let secret = circuit.private_input(private.secret)?;
+        let path = allocate(circuit, private.secret, private.position, &private.path)?;
 
-    enforce_member(&circuit, &secret, &path, &root)?;
-    let computed = scoped_variables(&circuit, &secret, &scope)?;
-    circuit.enforce_equal(&computed, &nullifier)?;
-    context::constrain_unused_input(&circuit, &signal)?;
-    Ok(inputs)
+        enforce_member(circuit, &secret, &path, &root)?;
+        let computed = scoped_variables(circuit, &secret, &scope)?;
+        circuit.enforce_equal(&computed, &nullifier)?;
+        context::constrain_unused_input(circuit, &signal)
+    }
 }
 
-pub(crate) fn public_membership(
-    system: &ConstraintSystemRef<Fr>,
-    public: &PublicValue,
-    private: &ValuePath,
-) -> Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let root = circuit.public(public.root)?;
-    let leaf = circuit.public(public.leaf)?;
-    let signal = circuit.public(public.signal)?;
-    let path = allocate(&circuit, public.leaf, private.position, &private.path)?;
-    let inputs = PrivateInputs::allocated(system);
+impl R1csCircuit for PublicMembership {
+    fn synthesize(circuit: &CircuitBuilder, private: &ValuePath) -> Result<(), SynthesisError> {
+        let [root, leaf, signal] = circuit.public_inputs();
+        let path = allocate(circuit, leaf.value(), private.position, &private.path)?;
 
-    enforce_member(&circuit, &leaf, &path, &root)?;
-    context::constrain_unused_input(&circuit, &signal)?;
-    Ok(inputs)
+        enforce_member(circuit, &leaf, &path, &root)?;
+        context::constrain_unused_input(circuit, &signal)
+    }
 }
 
 fn allocate(

@@ -38,16 +38,13 @@
 
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::merkle::{Path, Quaternary, Tree};
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
-use proof::statement::{InputError, PrivateInputs, PublicInput, Statement};
+use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
-
-use crate::circuit;
 
 /// Shape of the tree: 16 levels with four children per node, so at most 2^32 leaves.
 pub const TREE: Quaternary = Quaternary::new(16);
@@ -160,14 +157,6 @@ impl Statement for Membership {
         Ok(())
     }
 
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Public,
-        private: &Private,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        circuit::membership(system, public, private)
-    }
-
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
         let (secret, scope) = (Fr::rand(random), Fr::rand(random));
         let (root, path) = sample_tree(secret, random);
@@ -201,14 +190,6 @@ impl Statement for PublicMembership {
 
     fn check(public: &PublicValue, private: &ValuePath) -> Result<(), InputError> {
         check_path(public.root, public.leaf, private.position, &private.path)
-    }
-
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &PublicValue,
-        private: &ValuePath,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        circuit::public_membership(system, public, private)
     }
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (PublicValue, ValuePath) {

@@ -8,35 +8,26 @@
 //! | root | 1 |
 //! | context | 1 |
 
-use ark_bn254::Fr;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
-use gadgets::circuit::CircuitBuilder;
+use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
 use gadgets::poseidon::hash_variables;
-use proof::statement::PrivateInputs;
+use proof::circuit::R1csCircuit;
 
-use crate::statement::{Private, Public};
+use crate::statement::{Private, Withdraw};
 
-pub(crate) fn synthesize(
-    system: &ConstraintSystemRef<Fr>,
-    public: &Public,
-    private: &Private,
-) -> Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let root = circuit.public(public.root)?;
-    let nullifier_hash = circuit.public(public.nullifier_hash)?;
-    let context = circuit.public(public.context)?;
-    let nullifier = circuit.private(private.nullifier)?;
-    let secret = circuit.private(private.secret)?;
-    let path = PathVariables::allocate(&circuit, &private.tree_path(), private.commitment())?;
-    let inputs = PrivateInputs::allocated(system);
+impl R1csCircuit for Withdraw {
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let [root, nullifier_hash, context] = circuit.public_inputs();
+        let nullifier = circuit.private_input(private.nullifier)?;
+        let secret = circuit.private_input(private.secret)?;
+        let path = PathVariables::allocate(circuit, &private.tree_path(), private.commitment())?;
 
-    let hash = hash_variables(&circuit, std::slice::from_ref(&nullifier))?;
-    circuit.enforce_equal(&hash, &nullifier_hash)?;
-    let commitment = hash_variables(&circuit, &[nullifier, secret])?;
-    let computed = path_root(&circuit, &commitment, &path)?;
-    circuit.enforce_equal(&computed, &root)?;
-    context::constrain_unused_input(&circuit, &context)?;
-    Ok(inputs)
+        let hash = hash_variables(circuit, std::slice::from_ref(&nullifier))?;
+        circuit.enforce_equal(&hash, &nullifier_hash)?;
+        let commitment = hash_variables(circuit, &[nullifier, secret])?;
+        let computed = path_root(circuit, &commitment, &path)?;
+        circuit.enforce_equal(&computed, &root)?;
+        context::constrain_unused_input(circuit, &context)
+    }
 }

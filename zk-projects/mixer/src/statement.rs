@@ -26,16 +26,14 @@
 
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::context::{self, abi_encode_address, abi_encode_uint};
 use gadgets::merkle::{Path, Quaternary, Tree};
 use gadgets::poseidon::hash;
-use proof::statement::{InputError, PrivateInputs, PublicInput, Statement};
+use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
 
-use crate::circuit;
 use crate::note::Note;
 
 /// Shape of the tree of commitments: 10 levels with four children per node, so at most 2^20 commitments.
@@ -153,14 +151,6 @@ impl Statement for Withdraw {
             return Err(InputError::new("private.path", problem));
         }
         Ok(())
-    }
-
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Public,
-        private: &Private,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        circuit::synthesize(system, public, private)
     }
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {

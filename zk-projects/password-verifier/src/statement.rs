@@ -23,12 +23,12 @@
 
 use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
-use gadgets::circuit::CircuitBuilder;
+use gadgets::circuit::{CircuitBuilder, SynthesisError};
 use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 use gadgets::poseidon::{hash, hash_variables};
-use proof::statement::{InputError, PrivateInputs, PublicInput, Statement};
+use proof::circuit::R1csCircuit;
+use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::ZeroizeOnDrop;
 
@@ -143,26 +143,6 @@ impl Statement for Login {
         Err(InputError::new("public.commitment", problem))
     }
 
-    /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the context.
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Public,
-        private: &Private,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        let circuit = CircuitBuilder::new(system);
-        let commitment = circuit.public(public.commitment)?;
-        let context = circuit.public(public.context)?;
-        let identity = circuit.private(private.identity)?;
-        let password = circuit.private(private.password)?;
-        let key = circuit.private(private.key)?;
-        let inputs = PrivateInputs::allocated(system);
-
-        let computed = hash_variables(&circuit, &[identity, password, key])?;
-        circuit.enforce_equal(&computed, &commitment)?;
-        context::constrain_unused_input(&circuit, &context)?;
-        Ok(inputs)
-    }
-
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
         let user = user_word("example", "somebody");
         let challenge = Challenge {
@@ -184,6 +164,20 @@ impl Statement for Login {
             context: challenge.context(),
         };
         (public, private)
+    }
+}
+
+impl R1csCircuit for Login {
+    /// Adds 261 constraints for the hash, one that compares it with the commitment, and one for the context.
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let [commitment, context] = circuit.public_inputs();
+        let identity = circuit.private_input(private.identity)?;
+        let password = circuit.private_input(private.password)?;
+        let key = circuit.private_input(private.key)?;
+
+        let computed = hash_variables(circuit, &[identity, password, key])?;
+        circuit.enforce_equal(&computed, &commitment)?;
+        context::constrain_unused_input(circuit, &context)
     }
 }
 

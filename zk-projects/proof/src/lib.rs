@@ -1,5 +1,6 @@
 //! Groth16 over BN254: statements, snarkjs' files, setup, prove, verify, Solidity.
 
+pub mod circuit;
 pub mod digest;
 pub mod field_text;
 pub mod files;
@@ -10,4 +11,5 @@ pub mod r1cs;
 pub mod setup;
 pub mod solidity;
 pub mod statement;
+pub mod system;
 pub mod verify;

@@ -86,8 +86,7 @@ pub struct R1cs {
     pub public_outputs: u32,
     /// Number of public inputs.
     pub public_inputs: u32,
-    /// Number of private inputs, which are the wires after the public ones. A `.r1cs` contains it; a circuit in Rust returns it as
-    /// [`PrivateInputs`](crate::statement::PrivateInputs).
+    /// Number of private inputs, which are the wires after the public ones.
     pub private_inputs: u32,
     /// The matrix of the left factors.
     pub a: Matrix,

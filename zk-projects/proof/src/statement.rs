@@ -3,15 +3,9 @@
 use std::fmt;
 
 use ark_bn254::Fr;
-use ark_ff::Field;
-use ark_relations::gr1cs::{
-    ConstraintSystem, ConstraintSystemRef, OptimizationGoal, SynthesisError, SynthesisMode,
-};
 use ark_std::rand::{CryptoRng, RngCore};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-
-use crate::r1cs::R1cs;
 
 /// The allowed values of a public input.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -87,7 +81,8 @@ macro_rules! secret_debug {
     )+};
 }
 
-/// A statement: public inputs, private inputs, and the circuit that relates them.
+/// A statement: public inputs, private inputs, and a check that relates them. It does not depend on a proof system: each
+/// [`ProofSystem`](crate::system::ProofSystem) has its own trait for circuits, such as [`R1csCircuit`](crate::circuit::R1csCircuit).
 pub trait Statement {
     /// The name on the command line, such as `mixer`.
     const NAME: &'static str;
@@ -111,105 +106,6 @@ pub trait Statement {
     /// [`InputError`] with the field.
     fn check(public: &Self::Public, private: &Self::Private) -> Result<(), InputError>;
 
-    /// Allocates the public inputs in order and then the private ones, calls [`PrivateInputs::allocated`], and adds the constraints. The
-    /// constraints must not depend on values.
-    ///
-    /// # Errors
-    ///
-    /// If arkworks' constraint system returns an error.
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Self::Public,
-        private: &Self::Private,
-    ) -> Result<PrivateInputs, SynthesisError>;
-
     /// Creates a random valid input, for tests and as a template for users.
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Self::Public, Self::Private);
-}
-
-/// The number of private inputs, which are the wires after the public inputs. The prover may choose them freely. The audit shows that they
-/// and the public inputs determine every other wire, so a computed wire must not be counted.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct PrivateInputs(u32);
-
-impl PrivateInputs {
-    /// Counts all private wires allocated so far as inputs. Call it before any computed wire is allocated.
-    ///
-    /// # Panics
-    ///
-    /// If there are more than 2^32 wires.
-    #[must_use]
-    pub fn allocated(system: &ConstraintSystemRef<Fr>) -> Self {
-        Self(u32::try_from(system.num_witness_variables()).expect("fewer than 2^32 wires"))
-    }
-}
-
-/// Returns the constraints of a statement.
-///
-/// # Errors
-///
-/// If building the circuit fails.
-pub fn constraints<S: Statement>(
-    public: &S::Public,
-    private: &S::Private,
-) -> Result<R1cs, SynthesisError> {
-    constraints_of(|system| S::synthesize(system, public, private))
-}
-
-/// Returns the constraints that `synthesize` adds, for a circuit that does not implement [`Statement`]. `synthesize` must follow the rules
-/// of [`Statement::synthesize`].
-///
-/// # Errors
-///
-/// If `synthesize` fails.
-pub fn constraints_of(
-    synthesize: impl FnOnce(&ConstraintSystemRef<Fr>) -> Result<PrivateInputs, SynthesisError>,
-) -> Result<R1cs, SynthesisError> {
-    let system = new_system(SynthesisMode::Setup);
-    let PrivateInputs(private_inputs) = synthesize(&system)?;
-    system.finalize();
-    Ok(R1cs {
-        private_inputs,
-        ..R1cs::of_constraint_system(&system)?
-    })
-}
-
-/// Computes the values of all wires for an input: the constant 1, the public inputs, all others.
-///
-/// The values may violate the constraints.
-///
-/// # Errors
-///
-/// If building the circuit fails.
-pub fn witness<S: Statement>(
-    public: &S::Public,
-    private: &S::Private,
-) -> Result<Vec<Fr>, SynthesisError> {
-    witness_of(|system| S::synthesize(system, public, private))
-}
-
-/// Computes the values of all wires, as [`witness`] does, for a circuit that does not implement [`Statement`].
-///
-/// # Errors
-///
-/// If `synthesize` fails.
-pub fn witness_of(
-    synthesize: impl FnOnce(&ConstraintSystemRef<Fr>) -> Result<PrivateInputs, SynthesisError>,
-) -> Result<Vec<Fr>, SynthesisError> {
-    let system = new_system(SynthesisMode::Prove {
-        construct_matrices: false,
-        generate_lc_assignments: false,
-    });
-    synthesize(&system)?;
-    let mut wires = system.instance_assignment()?;
-    wires.extend(system.witness_assignment()?);
-    debug_assert_eq!(wires[0], Fr::ONE);
-    Ok(wires)
-}
-
-fn new_system(mode: SynthesisMode) -> ConstraintSystemRef<Fr> {
-    let system = ConstraintSystem::new_ref();
-    system.set_optimization_goal(OptimizationGoal::Constraints);
-    system.set_mode(mode);
-    system
 }

@@ -30,7 +30,7 @@ use ark_ff::{BigInteger, PrimeField, Zero};
 use ark_std::rand::{CryptoRng, RngCore};
 
 use crate::key::{KeyError, VerifyingKey};
-use crate::statement::{PublicInput, Range, Statement};
+use crate::statement::{Range, Statement};
 use bn254::curve::{EncodingError, Point};
 
 type Prepared = <Bn254 as Pairing>::G2Prepared;
@@ -61,7 +61,7 @@ pub enum VerifyError {
     #[error("public input {name} is not below 2^{bits}")]
     OutOfRange {
         /// Name of the input.
-        name: &'static str,
+        name: String,
         /// Number of bits that the statement allows.
         bits: u32,
     },
@@ -103,7 +103,7 @@ pub struct Verifier {
     alpha_beta: PairingOutput<Bn254>,
     minus_gamma: Prepared,
     minus_delta: Prepared,
-    inputs: Option<&'static [PublicInput]>,
+    ranges: Vec<(String, Range)>,
 }
 
 impl Verifier {
@@ -123,7 +123,7 @@ impl Verifier {
             alpha_beta: Bn254::pairing(key.alpha_g1, key.beta_g2),
             minus_gamma: key.gamma_g2.neg().into(),
             minus_delta: key.delta_g2.neg().into(),
-            inputs: None,
+            ranges: Vec::new(),
             key,
         }
     }
@@ -134,7 +134,7 @@ impl Verifier {
     ///
     /// The key must not be used, or is for a different number of public inputs.
     pub fn of_statement<S: Statement>(key: VerifyingKey) -> Result<Self, VerifierError> {
-        let mut verifier = Self::new(key)?;
+        let verifier = Self::new(key)?;
         let (found, expected) = (verifier.key.public(), S::PUBLIC_INPUTS.len());
         if found != expected {
             return Err(VerifierError::Inputs {
@@ -143,8 +143,15 @@ impl Verifier {
                 expected,
             });
         }
-        verifier.inputs = Some(S::PUBLIC_INPUTS);
-        Ok(verifier)
+        let inputs = S::PUBLIC_INPUTS.iter();
+        Ok(verifier.with_ranges(inputs.map(|input| (input.name.to_owned(), input.range))))
+    }
+
+    /// Sets the name and the allowed range of each public input, in order.
+    #[must_use]
+    pub fn with_ranges(self, ranges: impl IntoIterator<Item = (String, Range)>) -> Self {
+        let ranges = ranges.into_iter().collect();
+        Self { ranges, ..self }
     }
 
     /// Returns the verification key.
@@ -222,12 +229,12 @@ impl Verifier {
         if found != expected {
             return Err(VerifyError::Inputs { found, expected });
         }
-        for (value, input) in inputs.iter().zip(self.inputs.into_iter().flatten()) {
-            if let Range::Bits(bits) = input.range
+        for (value, (name, range)) in inputs.iter().zip(&self.ranges) {
+            if let Range::Bits(bits) = *range
                 && value.into_bigint().num_bits() > bits
             {
                 return Err(VerifyError::OutOfRange {
-                    name: input.name,
+                    name: name.clone(),
                     bits,
                 });
             }

@@ -23,9 +23,9 @@ use std::marker::PhantomData;
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolError, SolValue};
+use proof::circuit::R1csCircuit;
 use proof::key::Origin;
 use proof::prove::Prover;
-use proof::statement::Statement;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain};
 use smart_contracts::contracts::Artifact;
@@ -53,7 +53,7 @@ pub struct ContractFixture<S> {
     statement: PhantomData<fn() -> S>,
 }
 
-impl<S: Statement> ContractFixture<S> {
+impl<S: R1csCircuit> ContractFixture<S> {
     /// Creates a key and deploys its verifier.
     ///
     /// # Panics

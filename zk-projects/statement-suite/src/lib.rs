@@ -71,7 +71,7 @@ macro_rules! statement_tests {
 
         #[test]
         fn proof_verifies_only_with_its_own_public_inputs() {
-            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>();
+            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>(&$crate::Groth16);
         }
     };
 }
@@ -79,9 +79,12 @@ macro_rules! statement_tests {
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use circuit_audit::{AuditOptions, LocalSearch, audit, redundant};
+use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
-use proof::statement::{PublicInput, Range, Statement, constraints, witness};
+use proof::statement::{PublicInput, Range, Statement};
+pub use proof::system::Groth16;
+use proof::system::ProofSystem;
 use proof::verify::Proof;
 use rand_chacha::ChaCha20Rng;
 use rand_chacha::rand_core::SeedableRng;
@@ -105,14 +108,14 @@ pub fn sample<S: Statement>(seed: u64) -> Input<S> {
 ///
 /// If synthesis fails, or if the statement's check disagrees with the constraints.
 #[must_use]
-pub fn is_accepted<S: Statement>(input: &Input<S>) -> bool {
+pub fn is_accepted<S: R1csCircuit>(input: &Input<S>) -> bool {
     let (constraints, wires) = synthesised::<S>(input);
     let accepted = constraints.first_unsatisfied(&wires).is_none();
     assert_eq!(S::check(&input.0, &input.1).is_ok(), accepted);
     accepted
 }
 
-fn synthesised<S: Statement>((public, private): &Input<S>) -> (R1cs, Vec<Fr>) {
+fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (R1cs, Vec<Fr>) {
     let constraints = constraints::<S>(public, private).expect("constraints are synthesised");
     let wires = witness::<S>(public, private).expect("the witness is synthesised");
     assert_eq!(
@@ -129,7 +132,7 @@ fn synthesised<S: Statement>((public, private): &Input<S>) -> (R1cs, Vec<Fr>) {
 /// # Panics
 ///
 /// If an example is refused.
-pub fn example_inputs_are_accepted<S: Statement>() {
+pub fn example_inputs_are_accepted<S: R1csCircuit>() {
     for seed in 0..4 {
         let input = sample::<S>(seed);
         assert!(is_accepted::<S>(&input), "seed {seed}");
@@ -152,7 +155,7 @@ fn json(value: &impl serde::Serialize) -> Value {
 /// # Panics
 ///
 /// If the constraints of two inputs differ.
-pub fn constraints_do_not_depend_on_values<S: Statement>() {
+pub fn constraints_do_not_depend_on_values<S: R1csCircuit>() {
     let of = |seed| synthesised::<S>(&sample::<S>(seed)).0;
     let first = of(0);
     for seed in 1..4 {
@@ -165,7 +168,7 @@ pub fn constraints_do_not_depend_on_values<S: Statement>() {
 /// # Panics
 ///
 /// If the number of constraints is not `count`, or their digest is not `digest`.
-pub fn circuit_still_fits_existing_keys<S: Statement>(count: usize, digest: &str) {
+pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &str) {
     let (constraints, _) = synthesised::<S>(&sample::<S>(0));
     let found = (constraints.constraints(), constraints.digest().to_string());
     assert_eq!(
@@ -214,7 +217,7 @@ pub fn json_has_the_public_inputs_in_declared_order<S: Statement>() {
 /// # Panics
 ///
 /// If the changed witness is valid.
-pub fn changed_public_inputs_are_refused<S: Statement>() {
+pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
         for change in [Fr::from(1), -Fr::from(1), -wires[1 + index]] {
@@ -238,7 +241,7 @@ pub fn changed_public_inputs_are_refused<S: Statement>() {
 /// # Panics
 ///
 /// If the constraints accept a change of a field that is not in `free`.
-pub fn changed_private_inputs_are_refused<S: Statement>(seed: u64, free: &[&str]) {
+pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&str]) {
     let (public, private) = sample::<S>(seed);
     let document = json(&private);
     let (constraints, _) = synthesised::<S>(&sample::<S>(0));
@@ -302,7 +305,7 @@ fn next(value: &Value) -> Value {
 /// # Panics
 ///
 /// If the prover can choose a wire. The message contains the audit's report.
-pub fn inputs_determine_every_wire<S: Statement>(computed: &[&str]) {
+pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     let report = audit(
         &constraints,
@@ -326,7 +329,7 @@ pub fn inputs_determine_every_wire<S: Statement>(computed: &[&str]) {
 /// # Panics
 ///
 /// If a constraint follows from the others.
-pub fn no_constraint_is_redundant<S: Statement>() {
+pub fn no_constraint_is_redundant<S: R1csCircuit>() {
     let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
     assert_eq!(redundant(&constraints, &wires), Ok(Some(Vec::new())));
 }
@@ -337,7 +340,7 @@ pub fn no_constraint_is_redundant<S: Statement>() {
 ///
 /// If the setup fails.
 #[must_use]
-pub fn prover<S: Statement>() -> Prover {
+pub fn prover<S: R1csCircuit>() -> Prover {
     let mut random = ChaCha20Rng::seed_from_u64(9);
     let (constraints, _) = synthesised::<S>(&sample::<S>(0));
     let key = proof::setup::insecure_setup(&constraints, &mut random).expect("the setup works");
@@ -350,7 +353,7 @@ pub fn prover<S: Statement>() -> Prover {
 ///
 /// If the statement's check or the constraints refuse the input.
 #[must_use]
-pub fn prove<S: Statement>(prover: &Prover, public: &S::Public, private: &S::Private) -> Proof {
+pub fn prove<S: R1csCircuit>(prover: &Prover, public: &S::Public, private: &S::Private) -> Proof {
     assert_eq!(S::check(public, private), Ok(()));
     let mut random = ChaCha20Rng::seed_from_u64(10);
     let wires = witness::<S>(public, private).expect("the witness is synthesised");
@@ -359,22 +362,28 @@ pub fn prove<S: Statement>(prover: &Prover, public: &S::Public, private: &S::Pri
         .expect("an input that satisfies the statement can be proved")
 }
 
-/// Creates a proof for an example, and checks that the proof verifies only with its own public inputs.
+/// Creates a proof for an example in any proof system, and checks that the proof verifies only with its own public inputs.
 ///
 /// # Panics
 ///
 /// If the proof is refused, or accepted with a changed input.
-pub fn proof_verifies_only_with_its_own_public_inputs<S: Statement>() {
-    let prover = prover::<S>();
+pub fn proof_verifies_only_with_its_own_public_inputs<S: Statement>(system: &impl ProofSystem<S>) {
+    let mut random = ChaCha20Rng::seed_from_u64(9);
+    let (proving, verifying) = system.setup(&mut random).expect("the setup works");
     let (public, private) = sample::<S>(0);
-    let proof = prove::<S>(&prover, &public, &private);
-    let key = prover.key().verifying.clone();
-    let verifier = proof::verify::Verifier::of_statement::<S>(key).expect("the key fits");
+    let proof = system.prove(&proving, &public, &private, &mut random);
+    let proof = proof.expect("an example can be proved");
     let inputs = S::public_inputs(&public);
-    assert_eq!(verifier.verify(&inputs, &proof), Ok(()));
+    system
+        .verify(&verifying, &inputs, &proof)
+        .expect("the proof is valid");
     for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
         let mut changed = inputs.clone();
         changed[index] += Fr::from(1);
-        assert!(verifier.verify(&changed, &proof).is_err(), "{}", input.name);
+        assert!(
+            system.verify(&verifying, &changed, &proof).is_err(),
+            "{}",
+            input.name
+        );
     }
 }

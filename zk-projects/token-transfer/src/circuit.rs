@@ -12,16 +12,15 @@
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
-use gadgets::circuit::{CircuitBuilder, Variable};
+use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
 use gadgets::context;
 use gadgets::merkle::{PathVariables, path_root};
 use gadgets::nullifier::of_note_variables;
 use gadgets::poseidon::hash_variables;
 use gadgets::range::bits;
-use proof::statement::PrivateInputs;
+use proof::circuit::R1csCircuit;
 
-use crate::statement::{AMOUNT_BITS, Input, Private, Public, public_key};
+use crate::statement::{AMOUNT_BITS, Input, JoinSplit, Private, public_key};
 
 struct InputWires {
     value: Variable,
@@ -40,8 +39,8 @@ impl InputWires {
         let in_pair = input.pair_path();
         let pair = in_pair.root(commitment);
         Ok(Self {
-            value: circuit.private(input.value)?,
-            blinding: circuit.private(input.blinding)?,
+            value: circuit.private_input(input.value)?,
+            blinding: circuit.private_input(input.blinding)?,
             in_pair: PathVariables::allocate(circuit, &in_pair, commitment)?,
             in_tree: PathVariables::allocate(circuit, &input.tree_path(), pair)?,
         })
@@ -67,58 +66,50 @@ impl InputWires {
     }
 }
 
-pub(crate) fn synthesize(
-    system: &ConstraintSystemRef<Fr>,
-    public: &Public,
-    private: &Private,
-) -> Result<PrivateInputs, SynthesisError> {
-    let circuit = CircuitBuilder::new(system);
-    let root = circuit.public(public.root)?;
-    let pair = circuit.public(public.pair)?;
-    let spend = circuit.public(public.spend)?;
-    let context = circuit.public(public.context)?;
+impl R1csCircuit for JoinSplit {
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let [root, pair, spend, context] = circuit.public_inputs();
 
-    let secret_key = circuit.private(private.secret_key)?;
-    let key = public_key(private.secret_key);
-    let [first, second] = &private.inputs;
-    let first = InputWires::allocate(&circuit, first, key)?;
-    let second = InputWires::allocate(&circuit, second, key)?;
-    let mut outputs = Vec::with_capacity(2);
-    for output in &private.outputs {
-        let [value, owner, blinding] =
-            [output.value, output.owner, output.blinding].map(|number| circuit.private(number));
-        outputs.push([value?, owner?, blinding?]);
+        let secret_key = circuit.private_input(private.secret_key)?;
+        let key = public_key(private.secret_key);
+        let [first, second] = &private.inputs;
+        let first = InputWires::allocate(circuit, first, key)?;
+        let second = InputWires::allocate(circuit, second, key)?;
+        let mut outputs = Vec::with_capacity(2);
+        for output in &private.outputs {
+            let [value, owner, blinding] = [output.value, output.owner, output.blinding]
+                .map(|number| circuit.private_input(number));
+            outputs.push([value?, owner?, blinding?]);
+        }
+        let amount_in = circuit.private_input(private.amount_in)?;
+        let amount_out = circuit.private_input(private.amount_out)?;
+
+        let owner = hash_variables(circuit, std::slice::from_ref(&secret_key))?;
+        let nullifiers = [
+            first.nullifier(circuit, &secret_key, &owner, &root)?,
+            second.nullifier(circuit, &secret_key, &owner, &root)?,
+        ];
+        circuit.enforce_nonzero(&nullifiers[0].minus(&nullifiers[1]))?;
+        let commitments = [
+            hash_variables(circuit, &outputs[0])?,
+            hash_variables(circuit, &outputs[1])?,
+        ];
+        circuit.enforce_equal(&hash_variables(circuit, &commitments)?, &pair)?;
+        let [nullifier_0, nullifier_1] = nullifiers;
+        let spent = [
+            nullifier_0,
+            nullifier_1,
+            amount_in.clone(),
+            amount_out.clone(),
+        ];
+        circuit.enforce_equal(&hash_variables(circuit, &spent)?, &spend)?;
+        conserve(
+            circuit,
+            [&amount_in, &first.value, &second.value],
+            [&amount_out, &outputs[0][0], &outputs[1][0]],
+        )?;
+        context::constrain_unused_input(circuit, &context)
     }
-    let amount_in = circuit.private(private.amount_in)?;
-    let amount_out = circuit.private(private.amount_out)?;
-    let inputs = PrivateInputs::allocated(system);
-
-    let owner = hash_variables(&circuit, std::slice::from_ref(&secret_key))?;
-    let nullifiers = [
-        first.nullifier(&circuit, &secret_key, &owner, &root)?,
-        second.nullifier(&circuit, &secret_key, &owner, &root)?,
-    ];
-    circuit.enforce_nonzero(&nullifiers[0].minus(&nullifiers[1]))?;
-    let commitments = [
-        hash_variables(&circuit, &outputs[0])?,
-        hash_variables(&circuit, &outputs[1])?,
-    ];
-    circuit.enforce_equal(&hash_variables(&circuit, &commitments)?, &pair)?;
-    let [nullifier_0, nullifier_1] = nullifiers;
-    let spent = [
-        nullifier_0,
-        nullifier_1,
-        amount_in.clone(),
-        amount_out.clone(),
-    ];
-    circuit.enforce_equal(&hash_variables(&circuit, &spent)?, &spend)?;
-    conserve(
-        &circuit,
-        [&amount_in, &first.value, &second.value],
-        [&amount_out, &outputs[0][0], &outputs[1][0]],
-    )?;
-    context::constrain_unused_input(&circuit, &context)?;
-    Ok(inputs)
 }
 
 /// Constrains the sum of `before` to equal the sum of `after`, and each amount to be below 2^128, so that the sums cannot reach r.

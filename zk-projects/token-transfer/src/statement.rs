@@ -31,17 +31,14 @@
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInteger, PrimeField, UniformRand};
-use ark_relations::gr1cs::{ConstraintSystemRef, SynthesisError};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::context::{self, abi_encode_address, abi_encode_uint, keccak};
 use gadgets::merkle::{Path, Quaternary, Tree};
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
-use proof::statement::{InputError, PrivateInputs, PublicInput, Statement};
+use proof::statement::{InputError, PublicInput, Statement};
 use serde::{Deserialize, Serialize};
 use zeroize::{Zeroize, ZeroizeOnDrop};
-
-use crate::circuit;
 
 /// Shape of the tree: 10 levels with four children per node, so at most 2^20 leaves. Each leaf is the hash of a pair of commitments.
 pub const TREE: Quaternary = Quaternary::new(10);
@@ -282,14 +279,6 @@ impl Statement for JoinSplit {
             return Err(InputError::new("public.spend", problem));
         }
         Ok(())
-    }
-
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Public,
-        private: &Private,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        circuit::synthesize(system, public, private)
     }
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {

@@ -2,6 +2,7 @@
 
 pub(crate) mod apps;
 pub(crate) mod ceremony;
+pub(crate) mod keys;
 
 use std::path::PathBuf;
 
@@ -15,7 +16,8 @@ Examples:
   (umask 077; zk-prove example-input mixer > input.json)   # contains secrets: other users must not read it
   zk-prove prove mixer --keys keys --input input.json --out proof
   zk-prove verify mixer --keys keys --proof proof/proof.json --public proof/public.json
-  zk-prove groth16 prove circuit.zkey witness.wtns --out proof   # any Circom circuit
+  zk-prove setup --r1cs my.r1cs --out my-keys              # your own Circom circuit
+  zk-prove groth16 prove --wasm my_js/my.wasm --input my.json --keys my-keys
   zk-prove inspect circuit.zkey
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.
@@ -47,47 +49,14 @@ pub(crate) enum Command {
     ///
     /// The person who creates a key alone can forge proofs with it. For a secure key, several people contribute with `zk-prove ptau` and
     /// `zk-prove zkey`; `zk-prove export r1cs` writes the circuit that they need. --zkey then verifies and imports the result.
-    Setup {
-        /// Name of the statement, as in `zk-prove list`
-        app: String,
-        /// Key from a ceremony, which is verified first
-        #[arg(long, value_name = "FILE", requires = "ptau")]
-        zkey: Option<PathBuf>,
-        /// Prepared powers of tau of the ceremony that created --zkey
-        #[arg(long, value_name = "FILE", requires = "zkey")]
-        ptau: Option<PathBuf>,
-        /// Directory for the keys and their manifest; must not contain keys yet
-        #[arg(long, value_name = "DIR")]
-        out: PathBuf,
-    },
-    /// Create a proof, and verify it before it is written
-    Prove {
-        /// Name of the statement, as in `zk-prove list`
-        app: String,
-        /// Directory that `setup` wrote
-        #[arg(long, value_name = "DIR")]
-        keys: PathBuf,
-        /// Input file, in the format of `zk-prove example-input`; - for standard input
-        #[arg(long, value_name = "FILE")]
-        input: PathBuf,
-        /// Directory for proof.json and public.json
-        #[arg(long, value_name = "DIR")]
-        out: PathBuf,
-    },
-    /// Verify a proof; exit code 1 if it is invalid
-    Verify {
-        /// Name of the statement, as in `zk-prove list`
-        app: String,
-        /// Directory that `setup` wrote
-        #[arg(long, value_name = "DIR")]
-        keys: PathBuf,
-        /// Proof, such as proof.json
-        #[arg(long, value_name = "FILE")]
-        proof: PathBuf,
-        /// Public inputs, such as public.json
-        #[arg(long, value_name = "FILE")]
-        public: PathBuf,
-    },
+    #[command(after_help = keys::SETUP_EXAMPLES)]
+    Setup(keys::Setup),
+    /// Create a proof of a built-in statement, and verify it before it is written
+    #[command(after_help = keys::PROVE_EXAMPLES)]
+    Prove(keys::Prove),
+    /// Verify a proof with the keys that `setup` wrote; exit code 1 if it is invalid
+    #[command(after_help = keys::VERIFY_EXAMPLES)]
+    Verify(keys::Verify),
     /// Export a verifier contract, calldata, constraints or a verification key
     #[command(subcommand)]
     Export(Export),
@@ -185,16 +154,9 @@ pub(crate) enum Groth16 {
         /// File to create for the witness; only you can read it
         wtns: PathBuf,
     },
-    /// Prove with a key and a witness
-    Prove {
-        /// Proving key, a .zkey file
-        zkey: PathBuf,
-        /// Witness, a .wtns file
-        wtns: PathBuf,
-        /// Directory for proof.json and public.json
-        #[arg(long, value_name = "DIR", default_value = ".")]
-        out: PathBuf,
-    },
+    /// Create a proof of a Circom circuit, and verify it before it is written
+    #[command(after_help = keys::CIRCOM_EXAMPLES)]
+    Prove(keys::CircomProve),
     /// Verify a proof; exit code 1 if it is invalid
     Verify {
         /// Verification key, a JSON file

@@ -20,8 +20,8 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use alloy_primitives::{Address, U256, address};
 use alloy_sol_types::SolCall;
-use program::{CheckedKeyCache, KeyDirectory};
-use proof::statement::Statement;
+use program::{CheckedKeyCache, Circuit, KeyDirectory};
+use proof::circuit::R1csCircuit;
 use smart_contracts::chain::{Block, Chain};
 use smart_contracts::verifier;
 use storage::Engine;
@@ -30,7 +30,7 @@ use storage_tikv::Location;
 
 use crate::error::CliError;
 use crate::paths;
-use crate::prover::{LoadedProver, constraints_of, make_key};
+use crate::prover::LoadedProver;
 use crate::stores::Stores;
 
 /// The account that deploys contracts, and the default sender of transactions. It has no private key: the local chain does not check
@@ -130,22 +130,22 @@ impl Devnet {
     }
 
     /// Loads the proving key of the statement `S`. Creates the key if it does not exist.
-    pub(crate) fn load_prover<S: Statement>(&self) -> Result<LoadedProver<S>, CliError> {
+    pub(crate) fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>, CliError> {
         let folder = KeyDirectory::new(self.directory.join("keys").join(S::NAME));
-        let r1cs = constraints_of::<S>()?;
+        let circuit = Circuit::of_statement::<S>()?;
         let mut setup = Duration::ZERO;
         if !folder.manifest_path().exists() {
             let began = Instant::now();
-            make_key::<S>(&folder, &r1cs)?;
+            folder.create_insecure(&circuit)?;
             setup = began.elapsed();
         }
-        let mut loaded = LoadedProver::load(&folder, r1cs, &self.remembered)?;
+        let mut loaded = LoadedProver::load(&folder, circuit, &self.remembered)?;
         loaded.setup = setup;
         Ok(loaded)
     }
 
     /// Returns the address of a key's verifier contract. The first call deploys the contract.
-    pub(crate) fn verifier<S: Statement>(
+    pub(crate) fn verifier<S: R1csCircuit>(
         &mut self,
         loaded: &LoadedProver<S>,
     ) -> Result<Address, CliError> {

@@ -4,12 +4,12 @@ use std::error::Error;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use ark_relations::gr1cs::SynthesisError;
 use circuit_audit::AuditError;
+use gadgets::circuit::SynthesisError;
 use merkle_proof::GroupError;
 use mixer::MixerError;
 use password_verifier::{ClientError, LoginError};
-use program::KeyDirectoryError;
+use program::{KeyDirectoryError, ProgramError};
 use proof::field_text::NumberError;
 use proof::key::KeyError;
 use proof::prove::ProveError;
@@ -25,7 +25,7 @@ use token_transfer::WalletError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error(
-        "unknown statement `{0}`; see `zk-prove list`. For your own circuit use `zk-prove zkey new`"
+        "unknown statement `{0}`; see `zk-prove list`. For your own circuit use `zk-prove setup --r1cs FILE`"
     )]
     UnknownStatement(String),
     #[error("cannot {op} {}: {source}", path.display())]
@@ -51,6 +51,8 @@ pub(crate) enum CliError {
     Private(#[from] secrets::SecretError),
     #[error(transparent)]
     Folder(#[from] KeyDirectoryError),
+    #[error(transparent)]
+    Program(#[from] ProgramError),
     #[error("the key must not be used: {0}")]
     Key(#[from] KeyError),
     #[error(transparent)]

@@ -18,6 +18,17 @@ impl Bar {
         bar.enable_steady_tick(Duration::from_millis(200));
         Self(bar)
     }
+
+    /// Shows the name of a step whose length is unknown, and the time since its start.
+    pub(crate) fn spinner(step: &'static str) -> Self {
+        let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr_with_hz(5));
+        let style = ProgressStyle::with_template("{spinner} {msg} {elapsed}")
+            .expect("the template names fields that exist");
+        bar.set_style(style);
+        bar.set_message(step);
+        bar.enable_steady_tick(Duration::from_millis(200));
+        Self(bar)
+    }
 }
 
 impl Progress for Bar {

@@ -5,31 +5,15 @@ use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, KeyDirectory, Manifest};
+use program::{CheckedKeyCache, Circuit, KeyDirectory};
+use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
-use proof::setup;
-use proof::statement::{Statement, constraints, witness};
 use proof::verify::Proof;
 use zeroize::Zeroizing;
 
 use crate::error::CliError;
-
-/// Returns the constraints of a statement. They are the same for all inputs.
-pub(crate) fn constraints_of<S: Statement>() -> Result<R1cs, CliError> {
-    let (public, private) = S::example(&mut OsRng);
-    constraints::<S>(&public, &private).map_err(CliError::Synthesis)
-}
-
-/// Creates an insecure key for a statement whose constraints are `r1cs`.
-pub(crate) fn make_key<S: Statement>(
-    folder: &KeyDirectory,
-    r1cs: &R1cs,
-) -> Result<Manifest, CliError> {
-    let key = setup::insecure_setup(r1cs, &mut OsRng)?;
-    Ok(folder.write::<S>(&key, r1cs, Origin::Insecure)?)
-}
 
 /// A statement with its loaded key.
 pub(crate) struct LoadedProver<S> {
@@ -50,16 +34,16 @@ pub(crate) struct TimedProof {
     pub(crate) proving: Duration,
 }
 
-impl<S: Statement> LoadedProver<S> {
+impl<S: R1csCircuit> LoadedProver<S> {
     /// Loads the proving key from a directory.
     pub(crate) fn load(
         folder: &KeyDirectory,
-        r1cs: R1cs,
+        circuit: Circuit,
         remembered: &CheckedKeyCache,
     ) -> Result<Self, CliError> {
-        let (prover, manifest) = folder.load_prover::<S>(&r1cs, remembered)?;
+        let (prover, manifest) = folder.load_prover(Some(&circuit), remembered)?;
         Ok(Self {
-            r1cs,
+            r1cs: circuit.r1cs,
             prover,
             origin: manifest.origin,
             setup: Duration::ZERO,

@@ -2,6 +2,9 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+#[path = "cli/circom.rs"]
+mod circom;
+
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;

@@ -50,7 +50,11 @@ impl PathVariables {
         bits: impl Iterator<Item = &'a [Fr]>,
         children: &[Vec<Fr>],
     ) -> Result<Self, SynthesisError> {
-        let allocate = |row: &[Fr]| row.iter().map(|number| circuit.private(*number)).collect();
+        let allocate = |row: &[Fr]| {
+            row.iter()
+                .map(|number| circuit.private_input(*number))
+                .collect()
+        };
         Ok(Self {
             bits: bits.map(allocate).collect::<Result<_, _>>()?,
             children: children
@@ -125,7 +129,7 @@ mod tests {
     fn accepts(leaf: Fr, bits: &[Vec<Fr>], children: &[Vec<Fr>], root: Fr) -> bool {
         let system = ConstraintSystem::new_ref();
         let circuit = CircuitBuilder::new(&system);
-        let leaf = circuit.private(leaf).unwrap();
+        let leaf = circuit.private_input(leaf).unwrap();
         let bits = bits.iter().map(Vec::as_slice);
         let path = PathVariables::from_numbers(&circuit, bits, children).unwrap();
         let computed = path_root(&circuit, &leaf, &path).unwrap();

@@ -31,14 +31,14 @@ impl Word {
         }
     }
 
-    /// Allocates a private word. Adds 32 constraints, one for each bit.
+    /// Allocates a word as 32 private inputs. Adds 32 constraints, one for each bit.
     ///
     /// # Errors
     ///
     /// If arkworks' constraint system returns an error.
     pub fn private(circuit: &CircuitBuilder, value: u32) -> Result<Self, SynthesisError> {
         let bits = (0..WORD_BITS).map(|bit| {
-            let wire = circuit.private(Fr::from(value >> bit & 1))?;
+            let wire = circuit.private_input(Fr::from(value >> bit & 1))?;
             circuit.enforce_boolean(&wire)?;
             Ok(wire)
         });

@@ -25,7 +25,7 @@ const CIRCOMLIB_STRICT_BITS: usize = 515;
 
 fn inputs(circuit: &CircuitBuilder, count: u64) -> Vec<Variable> {
     (1..=count)
-        .map(|n| circuit.private(Fr::from(n)).unwrap())
+        .map(|n| circuit.private_input(Fr::from(n)).unwrap())
         .collect()
 }
 
@@ -110,4 +110,15 @@ fn no_circuit_has_more_constraints_than_in_circomlib() {
     }
     assert!(sha256(16) <= CIRCOMLIB_SHA256);
     assert!(strict() <= CIRCOMLIB_STRICT_BITS);
+}
+
+/// Otherwise the audit would treat a computed variable as an input, which the prover may choose.
+#[test]
+#[should_panic(expected = "allocate all private inputs before")]
+fn private_input_after_a_computed_variable_is_refused() {
+    solve(|circuit| {
+        let input = circuit.private_input(Fr::from(2))?;
+        circuit.product(&input, &input)?;
+        circuit.private_input(Fr::from(3))
+    });
 }

@@ -164,7 +164,7 @@ fn agree<const SIBLINGS: usize>(
     let path = tree.path(position).unwrap();
     let leaf = leaves[usize::try_from(position).unwrap()];
     let solved = solve(|circuit| {
-        let wire = circuit.private(leaf)?;
+        let wire = circuit.private_input(leaf)?;
         let path = PathVariables::allocate(circuit, &path, leaf)?;
         let root = path_root(circuit, &wire, &path)?;
         Ok((root.value(), path.position().value()))

@@ -101,7 +101,7 @@ proptest! {
 
     #[test]
     fn unused_public_input_is_bound_by_a_constraint(context in number()) {
-        let solved = solve(|circuit| context::constrain_unused_input(circuit, &circuit.public(context)?));
+        let solved = solve(|circuit| context::constrain_unused_input(circuit, &circuit.private_input(context)?));
         prop_assert_eq!(solved.unsatisfied(), None);
         prop_assert!(solved.unsatisfied_with(1).is_some() || context + Fr::from(1) == -context);
     }

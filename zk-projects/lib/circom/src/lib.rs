@@ -23,18 +23,19 @@
 //! A name is passed as its 64-bit FNV-1a hash, in two halves.
 
 mod input;
-mod program;
+mod instance;
 
 use std::fmt;
 
 use ark_bn254::Fr;
 use ark_ff::{BigInt, PrimeField};
+use program::{Circuit, Program, WitnessError};
 use wasmi::{Engine, Module, TrapCode};
 use zeroize::Zeroizing;
 
 pub use self::input::{Inputs, read_inputs};
 
-use self::program::Program;
+use self::instance::Run;
 
 /// Number of 32-bit words in a field element.
 const WORDS: usize = 8;
@@ -161,17 +162,13 @@ impl Calculator {
     ///
     /// [`CircomError`].
     pub fn witness(&self, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
-        let mut program = Program::start(&self.module, self.limits)?;
+        let mut program = Run::start(&self.module, self.limits)?;
         let wires = self.run(&mut program, inputs);
         program.wipe();
         wires
     }
 
-    fn run(
-        &self,
-        program: &mut Program,
-        inputs: &Inputs,
-    ) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
+    fn run(&self, program: &mut Run, inputs: &Inputs) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
         match program.call("getVersion", ())? {
             2 => {}
             version => return Err(CircomError::Version(version)),
@@ -193,7 +190,7 @@ impl Calculator {
         self.wires(program)
     }
 
-    fn wires(&self, program: &mut Program) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
+    fn wires(&self, program: &mut Run) -> Result<Zeroizing<Vec<Fr>>, CircomError> {
         let count = program
             .call::<_, i32>("getWitnessSize", ())?
             .cast_unsigned();
@@ -212,8 +209,19 @@ impl Calculator {
     }
 }
 
+impl Program for Calculator {
+    /// Returns `None`: circom writes the constraints to another file.
+    fn circuit(&self) -> Option<&Circuit> {
+        None
+    }
+
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+        Ok(Self::witness(self, &read_inputs(input)?)?)
+    }
+}
+
 /// Checks names and numbers of values before any input is set, because the last input starts the computation.
-fn check_inputs(program: &mut Program, inputs: &Inputs) -> Result<(), CircomError> {
+fn check_inputs(program: &mut Run, inputs: &Inputs) -> Result<(), CircomError> {
     let mut found = 0;
     for (signal, values) in inputs.iter() {
         let size: i32 = program.call("getInputSignalSize", hash(signal))?;
@@ -251,7 +259,7 @@ fn hash(name: &str) -> (i32, i32) {
 }
 
 fn failed(error: wasmi::Error, limits: Limits, message: &str) -> CircomError {
-    if let Some(exception) = error.downcast_ref::<program::Thrown>() {
+    if let Some(exception) = error.downcast_ref::<instance::Thrown>() {
         return CircomError::Refused {
             exception: exception.0,
             message: message.trim().to_owned(),

@@ -1,4 +1,4 @@
-//! The keys of a statement on disk.
+//! The keys of a circuit on disk.
 //!
 //! A key directory holds three files, which are never overwritten:
 //!
@@ -8,8 +8,8 @@
 //! | `verification_key.json` | verifiers, also snarkjs |
 //! | `manifest.json` | provers and verifiers; it describes the other two files |
 //!
-//! The manifest contains the statement's name, its public inputs with their ranges, and digests of both files and of the circuit's
-//! constraints ([`R1cs::digest`]). Loading compares all of it with the program's statement, so that a key of another statement, or from
+//! The manifest contains the circuit's name, its public inputs with their ranges, and digests of both files and of the circuit's
+//! constraints ([`R1cs::digest`]). If the caller has the circuit, loading compares all of it, so that a key of another statement, or from
 //! before a change of the circuit, is refused. The matrices A and B in the key are also compared with those of the circuit. A key does not
 //! contain the matrix C: for C, trust the manifest or verify the ceremony.
 //!
@@ -23,14 +23,15 @@ use std::path::{Path, PathBuf};
 use proof::digest::Digest;
 use proof::files::json::{self, JsonError};
 use proof::files::zkey;
-use proof::key::{KeyError, MatrixName, Origin, ProvingKey, VerifyingKey};
+use proof::key::{KeyError, MatrixName, Origin, ProvingKey};
 use proof::prove::Prover;
 use proof::r1cs::{R1cs, Term, canonical};
-use proof::statement::{Range, Statement};
+use proof::statement::Range;
+use proof::verify::Verifier;
 use ptau::binary::FormatError;
 use serde::{Deserialize, Serialize};
 
-use crate::CheckedKeyCache;
+use crate::{CheckedKeyCache, Circuit};
 
 /// The version of the manifest.
 const FORMAT: u32 = 1;
@@ -43,7 +44,7 @@ const VERIFICATION_KEY: &str = "verification_key.json";
 pub struct Manifest {
     /// Version of the manifest.
     pub format: u32,
-    /// Name of the statement.
+    /// Name of the statement or circuit.
     pub statement: String,
     /// The way in which the key was created.
     pub origin: Origin,
@@ -120,7 +121,7 @@ pub enum InvalidFile {
     Key(#[from] KeyError),
 }
 
-/// A folder that holds the keys of one statement.
+/// A folder that holds the keys of one circuit.
 #[derive(Debug, Clone)]
 pub struct KeyDirectory {
     directory: PathBuf,
@@ -135,10 +136,11 @@ impl KeyDirectory {
         }
     }
 
-    /// Returns the path of the proving key of the statement `S`.
+    /// Returns the path of the proving key of the circuit `name`. The path is always inside the directory.
     #[must_use]
-    pub fn zkey_path<S: Statement>(&self) -> PathBuf {
-        self.directory.join(S::NAME).with_extension("zkey")
+    pub fn zkey_path(&self, name: &str) -> PathBuf {
+        self.directory
+            .join(format!("{}.zkey", name.replace('/', "_")))
     }
 
     /// Returns the path of the verification key.
@@ -153,30 +155,47 @@ impl KeyDirectory {
         self.directory.join(MANIFEST)
     }
 
-    /// Writes the key of a statement whose constraints are `r1cs`. The manifest is written last: a directory without one is incomplete.
+    /// Checks that the directory has no keys yet. Call it before a long setup.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError::Exists`].
+    pub fn refuse_existing(&self) -> Result<(), KeyDirectoryError> {
+        let files = [self.manifest_path(), self.verification_key_path()];
+        match files.into_iter().find(|path| path.exists()) {
+            Some(path) => Err(KeyDirectoryError::Exists(path)),
+            None => Ok(()),
+        }
+    }
+
+    /// Writes the key of a circuit. The manifest is written last: a directory without one is incomplete.
     ///
     /// # Errors
     ///
     /// [`KeyDirectoryError`]; nothing is overwritten.
-    pub fn write<S: Statement>(
+    pub fn write(
         &self,
+        circuit: &Circuit,
         key: &ProvingKey,
-        r1cs: &R1cs,
         origin: Origin,
     ) -> Result<Manifest, KeyDirectoryError> {
-        let path = self.zkey_path::<S>();
+        self.refuse_existing()?;
+        let path = self.zkey_path(&circuit.name);
         key.check().map_err(invalid(&path))?;
-        check_fits(key, r1cs, &path)?;
+        check_fits(key, &circuit.r1cs, &path)?;
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(failed(&path))?;
         let text = json::write_verifying_key(&key.verifying).map_err(invalid(&path))?;
         let manifest = Manifest {
+            format: FORMAT,
+            statement: circuit.name.clone(),
             origin,
             contributions: key.ceremony.contributions.len(),
             zkey: Digest::of(&bytes),
             verification_key: Digest::of(text.as_bytes()),
-            ..expected::<S>(r1cs)
+            public_inputs: circuit.public_inputs.clone(),
+            circuit: circuit.r1cs.digest(),
         };
         write_new(&path, &bytes)?;
         write_new(&self.verification_key_path(), text.as_bytes())?;
@@ -187,18 +206,19 @@ impl KeyDirectory {
         Ok(manifest)
     }
 
-    /// Loads a proving key. Checks that its points are in the subgroup, unless the cache `remembered` contains the file.
+    /// Loads a proving key, which must belong to `circuit` if that is given. Checks that its points are in the subgroup, unless the cache
+    /// `remembered` contains the file.
     ///
     /// # Errors
     ///
     /// [`KeyDirectoryError`].
-    pub fn load_prover<S: Statement>(
+    pub fn load_prover(
         &self,
-        r1cs: &R1cs,
+        circuit: Option<&Circuit>,
         remembered: &CheckedKeyCache,
     ) -> Result<(Prover, Manifest), KeyDirectoryError> {
-        let manifest = self.load_manifest::<S>(r1cs)?;
-        let path = self.zkey_path::<S>();
+        let manifest = self.load_manifest(circuit)?;
+        let path = self.zkey_path(&manifest.statement);
         let key = zkey::read(&read_file(&path, &manifest.zkey)?).map_err(invalid(&path))?;
         let contributions = key.ceremony.contributions.len();
         same(
@@ -209,7 +229,9 @@ impl KeyDirectory {
         )?;
         let prover = Prover::with_subgroup_checked(key).map_err(invalid(&path))?;
         let key = prover.key();
-        check_fits(key, r1cs, &path)?;
+        if let Some(circuit) = circuit {
+            check_fits(key, &circuit.r1cs, &path)?;
+        }
         if !remembered.contains(&manifest.zkey) {
             key.check_subgroup().map_err(invalid(&path))?;
             remembered.add(&manifest.zkey);
@@ -217,57 +239,47 @@ impl KeyDirectory {
         Ok((prover, manifest))
     }
 
-    /// Loads a verification key. Does not need the `.zkey` file.
+    /// Loads a verification key, which must belong to `circuit` if that is given. Does not need the `.zkey` file.
     ///
     /// # Errors
     ///
     /// [`KeyDirectoryError`].
-    pub fn load_verifying<S: Statement>(
+    pub fn load_verifier(
         &self,
-        r1cs: &R1cs,
-    ) -> Result<(VerifyingKey, Manifest), KeyDirectoryError> {
-        let manifest = self.load_manifest::<S>(r1cs)?;
+        circuit: Option<&Circuit>,
+    ) -> Result<(Verifier, Manifest), KeyDirectoryError> {
+        let manifest = self.load_manifest(circuit)?;
         let path = self.verification_key_path();
         let bytes = read_file(&path, &manifest.verification_key)?;
         let key = json::read_verifying_key(&bytes).map_err(invalid(&path))?;
-        let inputs = S::PUBLIC_INPUTS.len();
+        let inputs = manifest.public_inputs.len();
         same(&path, "public inputs", &key.public(), &inputs)?;
-        key.check().map_err(invalid(&path))?;
-        Ok((key, manifest))
+        let verifier = Verifier::new(key).map_err(invalid(&path))?;
+        let inputs = manifest.public_inputs.iter();
+        let ranges = inputs.map(|input| (input.name.clone(), input.range));
+        Ok((verifier.with_ranges(ranges), manifest))
     }
 
-    fn load_manifest<S: Statement>(&self, r1cs: &R1cs) -> Result<Manifest, KeyDirectoryError> {
+    /// Loads the manifest, which must belong to `circuit` if that is given.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError`].
+    pub fn load_manifest(&self, circuit: Option<&Circuit>) -> Result<Manifest, KeyDirectoryError> {
         let path = self.manifest_path();
         let bytes = fs::read(&path).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => KeyDirectoryError::NoKeys(self.directory.clone()),
             _ => failed(&path)(source),
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;
-        let expected = expected::<S>(r1cs);
-        same(&path, "format", &manifest.format, &expected.format)?;
-        same(&path, "statement", &manifest.statement, &expected.statement)?;
-        let [found, inputs] = [&manifest, &expected].map(|it| list(&it.public_inputs));
-        same(&path, "public inputs", &found, &inputs)?;
-        same(&path, "circuit", &manifest.circuit, &expected.circuit)?;
+        same(&path, "format", &manifest.format, &FORMAT)?;
+        if let Some(circuit) = circuit {
+            same(&path, "statement", &manifest.statement, &circuit.name)?;
+            let (found, expected) = (list(&manifest.public_inputs), list(&circuit.public_inputs));
+            same(&path, "public inputs", &found, &expected)?;
+            same(&path, "circuit", &manifest.circuit, &circuit.r1cs.digest())?;
+        }
         Ok(manifest)
-    }
-}
-
-/// Returns the manifest that a key of `S` must have, with dummies for the values that depend on the key.
-fn expected<S: Statement>(r1cs: &R1cs) -> Manifest {
-    let input = |input: &proof::statement::PublicInput| ManifestInput {
-        name: input.name.to_owned(),
-        range: input.range,
-    };
-    Manifest {
-        format: FORMAT,
-        statement: S::NAME.to_owned(),
-        origin: Origin::Insecure,
-        contributions: 0,
-        public_inputs: S::PUBLIC_INPUTS.iter().map(input).collect(),
-        circuit: r1cs.digest(),
-        zkey: Digest::of(&[]),
-        verification_key: Digest::of(&[]),
     }
 }
 

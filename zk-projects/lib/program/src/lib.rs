@@ -1,9 +1,17 @@
-//! Keys on disk: the keys of a statement with their manifest, and a cache of keys that were checked.
+//! Programs and their keys: one way to create keys, prove and verify for circuits in any language.
+//!
+//! ```text
+//! Circuit   name, public inputs, constraints   ->  KeyDirectory::create_insecure, or write with a ceremony's key
+//! Program   input document -> witness          ->  KeyDirectory::prove
+//!                                                  KeyDirectory::load_verifier
+//! ```
 //!
 //! This is the only library for proofs that opens files.
 
 mod checked;
 mod directory;
+mod program;
 
 pub use checked::CheckedKeyCache;
 pub use directory::{InvalidFile, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput};
+pub use program::{Circuit, Program, ProgramError, Proved, StatementProgram, WitnessError};

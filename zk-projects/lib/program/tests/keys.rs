@@ -6,19 +6,20 @@ use std::fs;
 use std::path::Path;
 
 use ark_bn254::{Fq2, Fr, G2Affine};
-use ark_relations::gr1cs::{ConstraintSystemRef, LinearCombination, SynthesisError, Variable};
 use ark_std::rand::{CryptoRng, RngCore, SeedableRng};
-use program::{CheckedKeyCache, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest};
+use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use program::{
+    CheckedKeyCache, Circuit, InvalidFile, KeyDirectory, KeyDirectoryError, Manifest,
+    StatementProgram,
+};
+use proof::circuit::{R1csCircuit, witness};
 use proof::digest::Digest;
 use proof::files::zkey;
 use proof::input;
 use proof::key::{KeyError, Origin, VerifyingKey};
 use proof::prove::Prover;
-use proof::r1cs::R1cs;
 use proof::setup;
-use proof::statement::{
-    InputError, PrivateInputs, PublicInput, Range, Statement, constraints, witness,
-};
+use proof::statement::{InputError, PublicInput, Range, Statement};
 use proof::verify::{Verifier, VerifierError, VerifyError};
 use rand_chacha::ChaCha20Rng;
 use serde::{Deserialize, Serialize};
@@ -85,26 +86,6 @@ impl<const TIMES: u64> Statement for Factors<TIMES> {
         Err(InputError::new("public.product", problem))
     }
 
-    fn synthesize(
-        system: &ConstraintSystemRef<Fr>,
-        public: &Public,
-        private: &Private,
-    ) -> Result<PrivateInputs, SynthesisError> {
-        let product = system.new_input_variable(|| Ok(public.product))?;
-        let _unused = system.new_input_variable(|| Ok(public.small))?;
-        let left = system.new_witness_variable(|| Ok(private.factors[0]))?;
-        let right = system.new_witness_variable(|| Ok(private.factors[1]))?;
-        let inputs = PrivateInputs::allocated(system);
-        let times =
-            |factor: u64, variable: Variable| LinearCombination::from((Fr::from(factor), variable));
-        system.enforce_r1cs_constraint(
-            || times(TIMES, left),
-            || times(1, right),
-            || times(1, product),
-        )?;
-        Ok(inputs)
-    }
-
     fn example<R: RngCore + CryptoRng>(_: &mut R) -> (Public, Private) {
         let factors = [3, 5].map(Fr::from);
         (
@@ -117,17 +98,25 @@ impl<const TIMES: u64> Statement for Factors<TIMES> {
     }
 }
 
+impl<const TIMES: u64> R1csCircuit for Factors<TIMES> {
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let [product, _small] = circuit.public_inputs();
+        let left = circuit.private_input(private.factors[0])?;
+        let right = circuit.private_input(private.factors[1])?;
+        circuit.enforce_product(&left.times(Fr::from(TIMES)), &right, &product)
+    }
+}
+
 type Ours = Factors<1>;
 
-fn system<S: Statement>() -> R1cs {
-    let (public, private) = S::example(&mut seeded(1));
-    constraints::<S>(&public, &private).unwrap()
+fn circuit<S: R1csCircuit>() -> Circuit {
+    Circuit::of_statement::<S>().unwrap()
 }
 
 /// Creates a key from a seed, and writes it.
 fn write(folder: &KeyDirectory, seed: u64) -> Result<Manifest, KeyDirectoryError> {
-    let key = setup::insecure_setup(&system::<Ours>(), &mut seeded(seed)).unwrap();
-    folder.write::<Ours>(&key, &system::<Ours>(), Origin::Insecure)
+    let key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(seed)).unwrap();
+    folder.write(&circuit::<Ours>(), &key, Origin::Insecure)
 }
 
 fn written(path: &Path) -> KeyDirectory {
@@ -137,8 +126,8 @@ fn written(path: &Path) -> KeyDirectory {
 }
 
 /// Loads the proving key of a statement, without a cache.
-fn load<S: Statement>(folder: &KeyDirectory) -> Result<(Prover, Manifest), KeyDirectoryError> {
-    folder.load_prover::<S>(&system::<S>(), &CheckedKeyCache::disabled())
+fn load<S: R1csCircuit>(folder: &KeyDirectory) -> Result<(Prover, Manifest), KeyDirectoryError> {
+    folder.load_prover(Some(&circuit::<S>()), &CheckedKeyCache::disabled())
 }
 
 /// Expects the error [`KeyDirectoryError::Differs`], and returns the name of the value that differs.
@@ -167,8 +156,7 @@ fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
     let (prover, manifest) = load::<Ours>(&folder).unwrap();
     assert_eq!(manifest.origin, Origin::Insecure);
     assert_eq!(manifest.contributions, 1);
-    let (key, _) = folder.load_verifying::<Ours>(&system::<Ours>()).unwrap();
-    let verifier = Verifier::of_statement::<Ours>(key).unwrap();
+    let (verifier, _) = folder.load_verifier(None).unwrap();
     let (mut public, private) = Ours::example(&mut seeded(1));
     let verdict = |public: &Public| {
         let wires = witness::<Ours>(public, &private).unwrap();
@@ -177,7 +165,7 @@ fn loaded_keys_accept_a_proof_only_with_inputs_in_range() {
     };
     assert_eq!(verdict(&public), Ok(()));
     public.small = Fr::from(256);
-    let (name, bits) = ("small", 8);
+    let (name, bits) = ("small".to_owned(), 8);
     assert_eq!(
         verdict(&public),
         Err(VerifyError::OutOfRange { name, bits })
@@ -220,7 +208,7 @@ fn format_of_the_key_manifest_does_not_change() {
 /// Z11 in `docs/security.md`).
 #[test]
 fn unused_public_input_of_a_proof_cannot_be_changed() {
-    let key = setup::insecure_setup(&system::<Ours>(), &mut seeded(2)).unwrap();
+    let key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(2)).unwrap();
     let prover = Prover::new(key).unwrap();
     let (public, private) = Ours::example(&mut seeded(1));
     let wires = witness::<Ours>(&public, &private).unwrap();
@@ -248,28 +236,28 @@ fn key_with_another_number_of_public_inputs_is_refused() {
 fn keys_are_never_overwritten() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
-    let before = fs::read(folder.zkey_path::<Ours>()).unwrap();
+    let before = fs::read(folder.zkey_path(Ours::NAME)).unwrap();
     let again = write(&folder, 4);
     assert!(
         matches!(again, Err(KeyDirectoryError::Exists(_))),
         "{again:?}"
     );
-    assert_eq!(fs::read(folder.zkey_path::<Ours>()).unwrap(), before);
+    assert_eq!(fs::read(folder.zkey_path(Ours::NAME)).unwrap(), before);
 }
 
 #[test]
 fn key_of_an_earlier_version_of_the_circuit_is_refused() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
-    let changed = system::<Factors<2>>();
+    let changed = circuit::<Factors<2>>();
     assert_eq!(difference(load::<Factors<2>>(&folder)), "circuit");
-    let verifying = folder.load_verifying::<Factors<2>>(&changed);
+    let verifying = folder.load_verifier(Some(&changed));
     assert_eq!(difference(verifying), "circuit");
     // The manifest has a false digest of the circuit, but the matrices A and B in the key show the difference.
     let manifest = fs::read_to_string(folder.manifest_path()).unwrap();
     let lying = manifest.replace(
-        &system::<Ours>().digest().to_string(),
-        &changed.digest().to_string(),
+        &circuit::<Ours>().r1cs.digest().to_string(),
+        &changed.r1cs.digest().to_string(),
     );
     assert_ne!(lying, manifest);
     fs::write(folder.manifest_path(), lying).unwrap();
@@ -301,11 +289,11 @@ fn key_files_must_match_their_manifest() {
     // Replace the key files by those of another key, but keep the manifest.
     let other = KeyDirectory::new(place.path().join("other"));
     write(&other, 4).unwrap();
-    fs::copy(other.zkey_path::<Ours>(), folder.zkey_path::<Ours>()).unwrap();
+    fs::copy(other.zkey_path(Ours::NAME), folder.zkey_path(Ours::NAME)).unwrap();
     let verification_key = folder.verification_key_path();
     fs::copy(other.verification_key_path(), verification_key).unwrap();
     assert_eq!(difference(load::<Ours>(&folder)), "digest of the file");
-    let verifying = folder.load_verifying::<Ours>(&system::<Ours>());
+    let verifying = folder.load_verifier(Some(&circuit::<Ours>()));
     assert_eq!(difference(verifying), "digest of the file");
 }
 
@@ -314,9 +302,9 @@ fn subgroup_check_runs_only_once_for_each_key_file() {
     let place = tempfile::tempdir().unwrap();
     let folder = written(place.path());
     let remembered = CheckedKeyCache::in_directory(place.path().join("cache/checked"));
-    let path = folder.zkey_path::<Ours>();
+    let path = folder.zkey_path(Ours::NAME);
     let digest = || Digest::of(&fs::read(&path).unwrap());
-    let load = || folder.load_prover::<Ours>(&system::<Ours>(), &remembered);
+    let load = || folder.load_prover(Some(&circuit::<Ours>()), &remembered);
     assert!(!remembered.contains(&digest()));
     load().unwrap();
     assert!(remembered.contains(&digest()));
@@ -343,11 +331,39 @@ fn subgroup_check_runs_only_once_for_each_key_file() {
 fn key_that_allows_forged_proofs_is_not_written() {
     let place = tempfile::tempdir().unwrap();
     let folder = KeyDirectory::new(place.path().join("keys"));
-    let mut key = setup::insecure_setup(&system::<Ours>(), &mut seeded(2)).unwrap();
+    let mut key = setup::insecure_setup(&circuit::<Ours>().r1cs, &mut seeded(2)).unwrap();
     key.ceremony.contributions.clear();
-    let refused = folder.write::<Ours>(&key, &system::<Ours>(), Origin::Insecure);
+    let refused = folder.write(&circuit::<Ours>(), &key, Origin::Insecure);
     assert_eq!(refused_key(refused), KeyError::NoContribution);
-    assert!(!folder.zkey_path::<Ours>().exists());
+    assert!(!folder.zkey_path(Ours::NAME).exists());
+}
+
+#[test]
+fn program_is_proved_from_its_input_document() {
+    let place = tempfile::tempdir().unwrap();
+    let folder = written(place.path());
+    let program = StatementProgram::<Ours>::new().unwrap();
+    let (public, private) = Ours::example(&mut seeded(1));
+    let text = input::write::<Ours>(&public, &private, true);
+    let proved = folder
+        .prove(&program, text.as_bytes(), &CheckedKeyCache::disabled())
+        .unwrap();
+    assert_eq!(proved.public, Ours::public_inputs(&public));
+    let (verifier, _) = folder.load_verifier(None).unwrap();
+    assert_eq!(verifier.verify(&proved.public, &proved.proof), Ok(()));
+}
+
+#[test]
+fn key_is_loaded_without_its_circuit() {
+    let place = tempfile::tempdir().unwrap();
+    let folder = KeyDirectory::new(place.path());
+    let circuit = Circuit::new("../my.circuit", circuit::<Ours>().r1cs);
+    let manifest = folder.create_insecure(&circuit).unwrap();
+    assert!(place.path().join(".._my.circuit.zkey").exists());
+    let (_, loaded) = folder
+        .load_prover(None, &CheckedKeyCache::disabled())
+        .unwrap();
+    assert_eq!(loaded, manifest);
 }
 
 fn problem(text: &str) -> (String, String) {

@@ -4,6 +4,7 @@ use std::fmt;
 use std::path::Path;
 use std::time::Instant;
 
+use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use circom::{Calculator, Limits, read_inputs};
 use proof::files::{json, wtns, zkey};
@@ -13,17 +14,19 @@ use proof::verify::Verifier;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use super::statement::print_verdict;
+use super::statement::{self, print_verdict};
 use super::{Outcome, Written, milliseconds, remembered, write_proof};
 use crate::args::Groth16;
+use crate::args::keys::CircomProve;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::paths;
+use crate::progress::Bar;
 
 pub(super) fn run(command: Groth16, output: Output) -> Result<Outcome, CliError> {
     match command {
         Groth16::Witness { wasm, input, wtns } => witness(&wasm, &input, &wtns, output),
-        Groth16::Prove { zkey, wtns, out } => prove(&zkey, &wtns, &out, output),
+        Groth16::Prove(arguments) => prove(&arguments, output),
         Groth16::Verify {
             vkey,
             public,
@@ -66,13 +69,21 @@ impl fmt::Display for WitnessReport<'_> {
     }
 }
 
-fn witness(wasm: &Path, input: &Path, wtns: &Path, output: Output) -> Result<Outcome, CliError> {
-    let program = paths::read(wasm)?;
-    let calculator = Calculator::new(&program, Limits::default()).map_err(CliError::file(wasm))?;
+fn read_calculator(wasm: &Path) -> Result<Calculator, CliError> {
+    Calculator::new(&paths::read(wasm)?, Limits::default()).map_err(CliError::file(wasm))
+}
+
+fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+    let calculator = read_calculator(wasm)?;
     let document = Zeroizing::new(paths::read(input)?);
     let inputs = read_inputs(&document).map_err(CliError::file(input))?;
+    let _spinner = Bar::spinner("computing the witness");
+    calculator.witness(&inputs).map_err(CliError::file(wasm))
+}
+
+fn witness(wasm: &Path, input: &Path, wtns: &Path, output: Output) -> Result<Outcome, CliError> {
     let began = Instant::now();
-    let wires = calculator.witness(&inputs).map_err(CliError::file(wasm))?;
+    let wires = compute_witness(wasm, input)?;
     let took = began.elapsed();
     let mut bytes = Zeroizing::new(Vec::new());
     wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
@@ -84,15 +95,40 @@ fn witness(wasm: &Path, input: &Path, wtns: &Path, output: Output) -> Result<Out
     })
 }
 
-fn prove(zkey: &Path, wtns: &Path, out: &Path, output: Output) -> Result<Outcome, CliError> {
+fn prove(arguments: &CircomProve, output: Output) -> Result<Outcome, CliError> {
+    let out = &arguments.out;
+    let program = arguments.wasm.as_ref().zip(arguments.input.as_ref());
+    match (&arguments.keys, &arguments.zkey, program, &arguments.wtns) {
+        (Some(keys), _, Some((wasm, input)), _) => {
+            let input = Zeroizing::new(paths::read(input)?);
+            statement::prove(&read_calculator(wasm)?, keys, &input, out, output)
+        }
+        (_, Some(zkey), Some((wasm, input)), _) => {
+            prove_witness(zkey, &compute_witness(wasm, input)?, out, output)
+        }
+        (_, Some(zkey), _, Some(wtns)) => {
+            let bytes = Zeroizing::new(paths::read(wtns)?);
+            let wires = Zeroizing::new(wtns::read(&bytes).map_err(CliError::file(wtns))?);
+            prove_witness(zkey, &wires, out, output)
+        }
+        _ => unreachable!("the parser requires a key and a witness"),
+    }
+}
+
+fn prove_witness(
+    zkey: &Path,
+    wires: &[Fr],
+    out: &Path,
+    output: Output,
+) -> Result<Outcome, CliError> {
+    let spinner = Bar::spinner("computing the proof");
     let began = Instant::now();
     let prover = Prover::with_subgroup_checked(read_checked(zkey)?)?;
     let loaded = Instant::now();
-    let bytes = Zeroizing::new(paths::read(wtns)?);
-    let wires = Zeroizing::new(wtns::read(&bytes).map_err(CliError::file(wtns))?);
-    let proof = prover.prove(&wires, &mut OsRng)?;
+    let proof = prover.prove(wires, &mut OsRng)?;
     let proved = Instant::now();
-    let written = write_proof(out, &proof, prover.public(&wires))?;
+    drop(spinner);
+    let written = write_proof(out, &proof, prover.public(wires))?;
     output.print(&ProveReport {
         written,
         loading_ms: milliseconds(loaded - began),

@@ -3,6 +3,7 @@
 mod applications;
 mod audit;
 mod ceremony;
+mod circuit;
 mod export;
 mod files;
 mod inspect;
@@ -45,24 +46,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
     match arguments.command {
         Command::List => statement::list(output),
         Command::ExampleInput { app } => statement::sample(&app),
-        Command::Setup {
-            app,
-            zkey,
-            ptau,
-            out,
-        } => statement::setup(&app, zkey.as_deref().zip(ptau.as_deref()), &out, output),
-        Command::Prove {
-            app,
-            keys,
-            input,
-            out,
-        } => statement::prove(&app, &keys, &input, &out, output),
-        Command::Verify {
-            app,
-            keys,
-            proof,
-            public,
-        } => statement::verify(&app, &keys, &proof, &public, output),
+        Command::Setup(arguments) => circuit::setup(&arguments, output),
+        Command::Prove(arguments) => circuit::prove(&arguments, output),
+        Command::Verify(arguments) => circuit::verify(&arguments, output),
         Command::Export(what) => export::run(what, output),
         Command::Audit { app, r1cs, wtns } => {
             audit::run(app.as_deref(), r1cs.as_deref(), wtns.as_deref(), output)

@@ -1,18 +1,27 @@
-//! `list`, `example-input`, `setup`, `prove` and `verify`: the commands for the built-in statements.
+//! `list`, `example-input`, `setup`, `prove` and `verify`: the commands for statements and key directories.
 
 use std::fmt;
 use std::path::Path;
+use std::time::Instant;
 
-use proof::key::Origin;
+use ark_std::rand::rngs::OsRng;
+use program::{Circuit, KeyDirectory, Program};
+use proof::files::zkey;
+use proof::key::{Origin, ProvingKey};
+use proof::r1cs::R1cs;
+use proof::setup;
 use proof::statement::PublicInput;
 use proof::verify::Verifier;
+use ptau::Ptau;
 use serde::Serialize;
+use zeroize::Zeroizing;
 
 use super::{Outcome, Written, milliseconds, read_proof, read_public, remembered, write_proof};
 use crate::error::CliError;
 use crate::output::{self, Output};
 use crate::paths;
-use crate::statements::{self, Program};
+use crate::progress::Bar;
+use crate::statements::{self, BuiltIn};
 
 #[derive(Serialize)]
 struct List(Vec<Entry>);
@@ -40,12 +49,11 @@ impl fmt::Display for List {
 }
 
 pub(super) fn list(output: Output) -> Result<Outcome, CliError> {
-    let entry = |app: &&dyn Program| {
-        let (r1cs, _) = app.sampled()?;
+    let entry = |app: &&dyn BuiltIn| {
         Ok(Entry {
             name: app.name(),
             about: app.about(),
-            constraints: r1cs.constraints(),
+            constraints: app.circuit()?.r1cs.constraints(),
             public_inputs: app.public_inputs(),
         })
     };
@@ -59,7 +67,7 @@ pub(super) fn sample(app: &str) -> Result<Outcome, CliError> {
 
 #[derive(Serialize)]
 struct Setup<'a> {
-    statement: &'static str,
+    statement: &'a str,
     directory: &'a Path,
     origin: Origin,
     constraints: usize,
@@ -79,31 +87,57 @@ impl fmt::Display for Setup<'_> {
                 out,
                 "WARNING: this is an insecure development key. The person who created it can forge proofs, so do not use it for anything of value. `zk-prove ptau --help` and `zk-prove zkey --help` describe how to create a secure key."
             ),
-            Origin::Ceremony => Ok(()),
+            Origin::Ceremony => writeln!(
+                out,
+                "The key comes from a ceremony, which was verified. It is secure if one contributor in each phase deleted their secret."
+            ),
         }
     }
 }
 
+/// Writes a key for a circuit into `directory`. `ceremony` contains the paths of a ceremony's .zkey and .ptau files. If it is `None`,
+/// creates a new, insecure key.
 pub(super) fn setup(
-    app: &str,
+    circuit: &Circuit,
     ceremony: Option<(&Path, &Path)>,
     directory: &Path,
     output: Output,
 ) -> Result<Outcome, CliError> {
-    let app = statements::find(app)?;
-    let made = app.setup(ceremony, directory)?;
+    let began = Instant::now();
+    let keys = KeyDirectory::new(directory);
+    keys.refuse_existing()?;
+    let manifest = match ceremony {
+        Some((zkey, ptau)) => {
+            let key = read_ceremony_key(&circuit.r1cs, zkey, ptau)?;
+            keys.write(circuit, &key, Origin::Ceremony)?
+        }
+        None => {
+            let _spinner = Bar::spinner("creating the key");
+            keys.create_insecure(circuit)?
+        }
+    };
     output.print(&Setup {
-        statement: app.name(),
+        statement: &circuit.name,
         directory,
-        origin: made.origin,
-        constraints: made.constraints,
-        milliseconds: milliseconds(made.took),
+        origin: manifest.origin,
+        constraints: circuit.r1cs.constraints(),
+        milliseconds: milliseconds(began.elapsed()),
     })
+}
+
+/// Reads a ceremony's proving key, and verifies it against the circuit and the powers of tau.
+fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey, CliError> {
+    let key = zkey::read(&paths::map(zkey)?).map_err(CliError::file(zkey))?;
+    let bytes = paths::map(ptau)?;
+    let powers = Ptau::parse(&bytes).map_err(CliError::file(ptau))?;
+    let verified = setup::verify::verify(&key, r1cs, &powers, &mut OsRng, &Bar::new());
+    verified.map_err(CliError::file(zkey))?;
+    Ok(key)
 }
 
 #[derive(Serialize)]
 struct ProveReport {
-    statement: &'static str,
+    statement: String,
     #[serde(flatten)]
     written: Written,
     key: Origin,
@@ -140,27 +174,32 @@ fn warn_if_insecure(origin: Origin, out: &mut fmt::Formatter<'_>) -> fmt::Result
     }
 }
 
+/// Reads an input document from standard input, or from a file that only its owner may read.
+pub(super) fn read_private_input(path: &Path) -> Result<Zeroizing<Vec<u8>>, CliError> {
+    Ok(Zeroizing::new(match path == Path::new("-") {
+        true => paths::read(path)?,
+        false => secrets::read_private(path)?,
+    }))
+}
+
+/// Proves a program for an input document with the key in the directory `keys`, and writes the proof into the directory `out`.
 pub(super) fn prove(
-    app: &str,
+    program: &dyn Program,
     keys: &Path,
-    input: &Path,
+    input: &[u8],
     out: &Path,
     output: Output,
 ) -> Result<Outcome, CliError> {
-    let app = statements::find(app)?;
-    let document = zeroize::Zeroizing::new(match input == Path::new("-") {
-        true => paths::read(input)?,
-        false => secrets::read_private(input)?,
-    });
-    let proved = app.prove(keys, &remembered(), &document)?;
-    let written = write_proof(out, &proved.timed.proof, &proved.timed.public)?;
+    let spinner = Bar::spinner("computing the witness and the proof");
+    let proved = KeyDirectory::new(keys).prove(program, input, &remembered())?;
+    drop(spinner);
     output.print(&ProveReport {
-        statement: app.name(),
-        written,
-        key: proved.origin,
+        written: write_proof(out, &proved.proof, &proved.public)?,
+        statement: proved.manifest.statement,
+        key: proved.manifest.origin,
         loading_ms: milliseconds(proved.loading),
-        witness_ms: milliseconds(proved.timed.witness),
-        proving_ms: milliseconds(proved.timed.proving),
+        witness_ms: milliseconds(proved.witness),
+        proving_ms: milliseconds(proved.proving),
     })
 }
 
@@ -205,13 +244,14 @@ pub(super) fn print_verdict(
     Ok(Outcome::of(accepted))
 }
 
+/// Verifies a proof with the key in the directory `keys`, which must belong to `circuit` if that is given.
 pub(super) fn verify(
-    app: &str,
+    circuit: Option<&Circuit>,
     keys: &Path,
     proof: &Path,
     public: &Path,
     output: Output,
 ) -> Result<Outcome, CliError> {
-    let (verifier, manifest) = statements::find(app)?.verifier(keys)?;
+    let (verifier, manifest) = KeyDirectory::new(keys).load_verifier(circuit)?;
     print_verdict(&verifier, public, proof, Some(manifest.origin), output)
 }

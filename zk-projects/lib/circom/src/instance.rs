@@ -42,13 +42,13 @@ impl Host {
 }
 
 /// A running witness program.
-pub(super) struct Program {
+pub(super) struct Run {
     store: Store<Host>,
     instance: Instance,
     limits: Limits,
 }
 
-impl Program {
+impl Run {
     /// Starts the witness program `module` with new memory and with the given limits.
     pub(super) fn start(module: &Module, limits: Limits) -> Result<Self, CircomError> {
         let host = Host {

@@ -1,0 +1,195 @@
+//! Circuits that are known only at run time, and proofs for them.
+
+use std::marker::PhantomData;
+use std::time::{Duration, Instant};
+
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use proof::circuit::{R1csCircuit, constraints, witness};
+use proof::input;
+use proof::key::Origin;
+use proof::prove::ProveError;
+use proof::r1cs::R1cs;
+use proof::setup::{SetupError, insecure_setup};
+use proof::statement::{PublicInput, Range};
+use proof::verify::Proof;
+use zeroize::Zeroizing;
+
+use crate::{CheckedKeyCache, KeyDirectory, KeyDirectoryError, Manifest, ManifestInput};
+
+/// The constraints for which a key is created, with the names that its manifest records.
+#[derive(Debug, Clone)]
+pub struct Circuit {
+    /// Name of the circuit. The proving key is the file `NAME.zkey`.
+    pub name: String,
+    /// Name and allowed values of each public wire, in order.
+    pub public_inputs: Vec<ManifestInput>,
+    /// The constraints.
+    pub r1cs: R1cs,
+}
+
+impl Circuit {
+    /// Creates a circuit whose public wires have the names `input0`, `input1`, ..., and may be any field elements.
+    #[must_use]
+    pub fn new(name: impl Into<String>, r1cs: R1cs) -> Self {
+        let input = |index| ManifestInput {
+            name: format!("input{index}"),
+            range: Range::Field,
+        };
+        Self {
+            name: name.into(),
+            public_inputs: (0..r1cs.public()).map(input).collect(),
+            r1cs,
+        }
+    }
+
+    /// Builds the circuit of a statement.
+    ///
+    /// # Errors
+    ///
+    /// [`ProgramError::Synthesis`].
+    pub fn of_statement<S: R1csCircuit>() -> Result<Self, ProgramError> {
+        let (public, private) = S::example(&mut OsRng);
+        let r1cs = constraints::<S>(&public, &private);
+        let input = |input: &PublicInput| ManifestInput {
+            name: input.name.to_owned(),
+            range: input.range,
+        };
+        Ok(Self {
+            name: S::NAME.to_owned(),
+            public_inputs: S::PUBLIC_INPUTS.iter().map(input).collect(),
+            r1cs: r1cs.map_err(|error| ProgramError::Synthesis(error.into()))?,
+        })
+    }
+}
+
+/// The reason why a program refuses an input. It must not contain private values.
+pub type WitnessError = Box<dyn std::error::Error + Send + Sync>;
+
+/// A program that computes the witnesses of one circuit, such as a statement in Rust or a compiled circom circuit.
+pub trait Program {
+    /// Returns the circuit, or `None` if the program does not contain its constraints.
+    ///
+    /// With the circuit, a key for other constraints is refused before proving. Without it, such a key is detected because the new proof
+    /// does not verify.
+    fn circuit(&self) -> Option<&Circuit>;
+
+    /// Computes the values of all wires from an input document: the constant 1, the public wires, all others.
+    ///
+    /// # Errors
+    ///
+    /// If the document is malformed, or does not satisfy the circuit.
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError>;
+}
+
+/// The statement `S` as a [`Program`]. Its input is a document of [`proof::input`].
+#[derive(Debug)]
+pub struct StatementProgram<S> {
+    circuit: Circuit,
+    statement: PhantomData<fn() -> S>,
+}
+
+impl<S: R1csCircuit> StatementProgram<S> {
+    /// Builds the statement's circuit.
+    ///
+    /// # Errors
+    ///
+    /// [`ProgramError::Synthesis`].
+    pub fn new() -> Result<Self, ProgramError> {
+        Ok(Self {
+            circuit: Circuit::of_statement::<S>()?,
+            statement: PhantomData,
+        })
+    }
+}
+
+impl<S: R1csCircuit> Program for StatementProgram<S> {
+    fn circuit(&self) -> Option<&Circuit> {
+        Some(&self.circuit)
+    }
+
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+        let input = input::read::<S>(input).map_err(|error| format!("input: {error}"))?;
+        Ok(Zeroizing::new(witness::<S>(&input.public, &input.private)?))
+    }
+}
+
+/// An error from creating a key or a proof.
+#[derive(Debug, thiserror::Error)]
+pub enum ProgramError {
+    /// The statement's code failed to add its constraints.
+    #[error("the circuit cannot be built: {0}")]
+    Synthesis(#[source] Box<dyn std::error::Error + Send + Sync>),
+    /// The circuit is too large or malformed.
+    #[error(transparent)]
+    Setup(#[from] SetupError),
+    /// The keys cannot be read or written.
+    #[error(transparent)]
+    Keys(#[from] KeyDirectoryError),
+    /// The program refused the input.
+    #[error(transparent)]
+    Witness(WitnessError),
+    /// The witness does not fit the key.
+    #[error("cannot create the proof: {0}")]
+    Prove(#[from] ProveError),
+}
+
+/// A verified proof, with the time of each step.
+#[derive(Debug)]
+pub struct Proved {
+    /// The proof.
+    pub proof: Proof,
+    /// The values of the public wires.
+    pub public: Vec<Fr>,
+    /// The manifest of the key.
+    pub manifest: Manifest,
+    /// Time to compute the witness.
+    pub witness: Duration,
+    /// Time to load and check the key.
+    pub loading: Duration,
+    /// Time to create and verify the proof.
+    pub proving: Duration,
+}
+
+impl KeyDirectory {
+    /// Creates and writes a development key. The caller could forge proofs with it, and the manifest says so.
+    ///
+    /// # Errors
+    ///
+    /// [`ProgramError::Setup`], [`ProgramError::Keys`]; nothing is overwritten.
+    pub fn create_insecure(&self, circuit: &Circuit) -> Result<Manifest, ProgramError> {
+        self.refuse_existing()?;
+        let key = insecure_setup(&circuit.r1cs, &mut OsRng)?;
+        Ok(self.write(circuit, &key, Origin::Insecure)?)
+    }
+
+    /// Computes the witness for an input document, creates a proof, and verifies it.
+    ///
+    /// # Errors
+    ///
+    /// [`ProgramError`].
+    pub fn prove(
+        &self,
+        program: &dyn Program,
+        input: &[u8],
+        remembered: &CheckedKeyCache,
+    ) -> Result<Proved, ProgramError> {
+        let began = Instant::now();
+        let (prover, manifest) = self.load_prover(program.circuit(), remembered)?;
+        let loaded = Instant::now();
+        let wires = program.witness(input).map_err(ProgramError::Witness)?;
+        let computed = Instant::now();
+        let proof = match program.circuit() {
+            Some(circuit) => prover.prove_constraints(&circuit.r1cs, &wires, &mut OsRng)?,
+            None => prover.prove(&wires, &mut OsRng)?,
+        };
+        Ok(Proved {
+            proof,
+            public: prover.public(&wires).to_vec(),
+            manifest,
+            loading: loaded - began,
+            witness: computed - loaded,
+            proving: computed.elapsed(),
+        })
+    }
+}
