@@ -242,7 +242,7 @@ impl Cluster {
     /// # Errors
     /// Returns a [`Violation`] if an invariant does not hold.
     pub fn read(&mut self, id: NodeId, request: Request) -> Stepped<Client> {
-        self.ask(id, |client| Event::Read(client, request))
+        self.ask(id, |client| Event::Read(vec![(client, request)]))
     }
 
     /// Asks a server whether it is the leader.

@@ -70,7 +70,7 @@ pub enum Message {
         /// Index of the last committed entry that is known to be in the receiver's log.
         committed: Index,
         /// Number of the round of heartbeats, which increases with each round. When a majority has answered a round, the leader can answer the reads
-        /// that wait for this round.
+        /// that wait for this round. 0 if the heartbeat only announces a new commit index, and needs no reply.
         round: u64,
     },
     /// Reply to a `Heartbeat`.

@@ -7,6 +7,9 @@ use crate::leader::Leader;
 use crate::progress::{Next, Progress};
 use crate::{Appended, Entry, Index, LogId, Message, NodeId, Payload, Refused, Time};
 
+/// The round in a heartbeat that only announces a new commit index. Followers do not answer such a heartbeat.
+const NO_ROUND: u64 = 0;
+
 /// Replication on the leader.
 impl Core {
     /// Appends the commands to the leader's log in this order, and sends them to the followers.
@@ -130,25 +133,25 @@ impl Core {
     pub(crate) fn send_round(&mut self) {
         if let RoleState::Leader(leader) = &mut self.part {
             leader.reads.round += 1;
+            let round = leader.reads.round;
+            self.tell_commit(round, |_, _| true);
         }
-        self.tell_commit(|_, _| true);
     }
 
     /// Sends the commit index to a follower that acknowledged entries after they were committed, so that its clients need not wait for the
     /// next heartbeat. `held` is the follower's previous match index. Does nothing while the log has uncommitted entries.
     fn tell_late(&mut self, peer: NodeId, held: Index) {
         if held < self.committed && self.committed == self.log.last().index {
-            self.tell_commit(|node, _| node == peer);
+            self.tell_commit(NO_ROUND, |node, _| node == peer);
         }
     }
 
     /// Sends a heartbeat to the followers for which `is_told` returns true. The commit index in it is limited to the entries that the follower is
     /// known to hold.
-    fn tell_commit(&mut self, is_told: impl Fn(NodeId, &Progress) -> bool) {
+    fn tell_commit(&mut self, round: u64, is_told: impl Fn(NodeId, &Progress) -> bool) {
         let RoleState::Leader(leader) = &self.part else {
             return;
         };
-        let round = leader.reads.round;
         let told: Vec<_> = leader
             .progress
             .iter()
@@ -210,7 +213,7 @@ impl Core {
         let before = std::mem::replace(&mut self.committed, index);
         self.hand_out_committed();
         // Send the new commit index only to the followers that hold some of the newly committed entries. `tell_late` sends it to the others later.
-        self.tell_commit(|_, progress| progress.matched > before);
+        self.tell_commit(NO_ROUND, |_, progress| progress.matched > before);
         self.configuration_committed();
         self.begin_round();
     }
@@ -290,7 +293,9 @@ impl Core {
         round: u64,
     ) {
         self.commit_to(committed.min(self.log.last().index));
-        self.send(from, Message::HeartbeatReply { session, round });
+        if round != NO_ROUND {
+            self.send(from, Message::HeartbeatReply { session, round });
+        }
     }
 
     /// Advances the commit index to `index`. The entry at `index` must be committed by the leader and present in this server's log.

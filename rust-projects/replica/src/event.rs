@@ -41,8 +41,8 @@ pub enum Event {
     Snapshot(Envelope, ReceivedSnapshot),
     /// Write requests of clients. The answers are in [`Actions::answers`] of this step or a later one.
     Write(Vec<(Client, Request)>),
-    /// A read-only request of a client. The read is linearizable: the replies show the state at a moment between this event and the answer.
-    Read(Client, Request),
+    /// Read-only requests of clients. Each read is linearizable: its replies show the state at a moment between this event and the answer.
+    Read(Vec<(Client, Request)>),
     /// Changes that clients computed from the state that this leader had applied. They are applied only if the leader's term and the region's epoch
     /// have not changed. The answer is [`Answer::Done`], [`Answer::Stale`], [`Answer::Refused`] or, if leadership has ended, [`Answer::Unknown`].
     Decided(Vec<(Client, Changes)>),

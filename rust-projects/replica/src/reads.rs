@@ -119,8 +119,10 @@ impl Reads {
 }
 
 impl Replica {
-    pub(crate) fn queue_read(&mut self, client: Client, request: Request) {
-        self.wait(client, Question::Request(request));
+    pub(crate) fn queue_reads(&mut self, requests: Vec<(Client, Request)>) {
+        for (client, request) in requests {
+            self.wait(client, Question::Request(request));
+        }
     }
 
     /// Queues a client's question whether this server is still the leader. A majority must confirm it.

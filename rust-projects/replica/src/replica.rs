@@ -182,14 +182,11 @@ impl Replica {
             Event::Tick => self.drive(Input::Tick)?,
             Event::Peer(from, message) => self.peer(from, message)?,
             Event::Snapshot(envelope, staged) => self.receive_snapshot(envelope, staged)?,
-            Event::Write(requests) if self.stopping.is_some() => {
+            Event::Write(requests) | Event::Read(requests) if self.stopping.is_some() => {
                 self.turn_away(requests.into_iter().map(|(client, _)| client));
             }
             Event::Write(requests) => self.propose_requests(requests)?,
-            Event::Read(client, _) if self.stopping.is_some() => {
-                self.turn_away([client].into_iter());
-            }
-            Event::Read(client, request) => self.queue_read(client, request),
+            Event::Read(requests) => self.queue_reads(requests),
             Event::Decided(decided) => self.take_decided(decided)?,
             Event::Executed(result) => self.finish_scripts(result)?,
             Event::Lead(client) => self.confirm_leadership(client),

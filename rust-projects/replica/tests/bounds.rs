@@ -163,7 +163,7 @@ fn reads_of_large_values_are_answered_over_several_steps() {
     cluster.write(leader, &set(2000));
     cluster.pass(1000);
     for client in 1001..=1003 {
-        let read = Event::Read(client, request("STRLEN large"));
+        let read = Event::Read(vec![(client, request("STRLEN large"))]);
         cluster.step(leader, read);
     }
     cluster.pass(100);
@@ -183,7 +183,8 @@ fn reads_with_long_patterns_or_large_gaps_are_answered_in_parts() {
     cluster.pass(100);
     let keys = format!("KEYS {}", "*".repeat(60_000));
     for (client, words) in (1001..).zip([&keys, "MGET gaps gaps gaps"]) {
-        cluster.step(1, Event::Read(client, vec![request(words); 20].concat()));
+        let reads = vec![request(words); 20].concat();
+        cluster.step(1, Event::Read(vec![(client, reads)]));
         cluster.pass(100);
         let answer = cluster.answer(client);
         assert!(matches!(answer, Some(Answer::Replies(replies)) if replies.len() < 20));

@@ -394,6 +394,13 @@ impl NodeHandle {
     }
 
     fn put(&self, input: NodeRequest, place: Option<Permit>) -> bool {
+        let is_queued = self.enqueue(input, place);
+        self.wake();
+        is_queued
+    }
+
+    /// Adds a request to its queue, but does not wake the node's thread. Returns false if the node has stopped.
+    fn enqueue(&self, input: NodeRequest, place: Option<Permit>) -> bool {
         let is_clients = matches!(
             input,
             NodeRequest::Execute(..)
@@ -409,12 +416,15 @@ impl NodeHandle {
             true => queues.clients.push_back((input, place)),
             false => queues.others.push_back((input, place)),
         }
+        true
+    }
+
+    fn wake(&self) {
         // A notification is a system call, even if no thread waits.
-        if std::mem::take(&mut queues.is_waiting) {
-            drop(queues);
+        let is_waiting = std::mem::take(&mut self.waiting.queues().is_waiting);
+        if is_waiting {
             self.waiting.arrived.notify_one();
         }
-        true
     }
 
     /// Adds a peer's message with a size of `bytes` to the queue, after waiting for the quota. Returns false if the node has stopped.
@@ -480,14 +490,17 @@ impl NodeHandle {
         place: Option<Permit>,
         input: impl FnOnce(ResponseSender) -> NodeRequest,
     ) -> Answer {
-        let answer = self.question(|answer| {
-            input(ResponseSender {
-                answer,
-                place,
-                client: None,
-            })
-        });
-        answer.await.unwrap_or(Answer::Unknown)
+        let (answer, answered) = oneshot::channel();
+        let asker = ResponseSender {
+            answer,
+            place,
+            client: None,
+        };
+        self.enqueue(input(asker), None);
+        // Let the other connections add their requests first, so that the node's thread wakes once for all of them.
+        tokio::task::yield_now().await;
+        self.wake();
+        answered.await.unwrap_or(Answer::Unknown)
     }
 
     /// Returns the node's status; `None` if it has stopped.

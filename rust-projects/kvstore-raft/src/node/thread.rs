@@ -235,8 +235,7 @@ impl Node {
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
     fn take(&mut self, first: Option<NodeRequest>) -> Result<(), NodeError> {
-        let mut writes = Vec::new();
-        let mut decided = Vec::new();
+        let (mut reads, mut writes, mut decided) = (Vec::new(), Vec::new(), Vec::new());
         let mut next = first;
         let begun = Instant::now();
         for _ in 0..MAX_BATCH {
@@ -254,7 +253,7 @@ impl Node {
                 }
                 NodeRequest::Execute(Consistency::Read, request, answer) => {
                     let client = self.client(answer, None);
-                    self.step(Event::Read(client, request))?;
+                    reads.push((client, request));
                 }
                 NodeRequest::Lead(answer) => {
                     let client = self.client(answer, None);
@@ -296,6 +295,9 @@ impl Node {
             if begun.elapsed() >= MAX_BATCH_TIME {
                 break;
             }
+        }
+        if !reads.is_empty() {
+            self.step(Event::Read(reads))?;
         }
         if !writes.is_empty() {
             self.step(Event::Write(writes))?;

@@ -183,7 +183,7 @@ impl Cluster {
     /// Sends a linearizable read to a server. Returns the id for [`Cluster::answer`].
     pub(crate) fn read(&mut self, node: NodeId, words: &str) -> Client {
         self.clients += 1;
-        self.step(node, Event::Read(self.clients, request(words)));
+        self.step(node, Event::Read(vec![(self.clients, request(words))]));
         self.deliver();
         self.clients
     }
