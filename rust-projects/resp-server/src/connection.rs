@@ -14,7 +14,7 @@ use tokio::time;
 use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
 
 use crate::passwords::first_secret_argument;
-use crate::{Client, Handler, Memory, Next, Server, Slot, lock};
+use crate::{Client, Handler, Memory, Next, Server, Slot, coarse_time, lock};
 
 /// Maximum size of the buffers that an idle connection keeps, in bytes.
 const IDLE_BUFFER_BYTES: usize = 4 << 10;
@@ -26,6 +26,14 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
+/// Duration from which a call of the handler counts as slow.
+const SLOW_CALL: Duration = Duration::from_millis(250);
+/// Maximum total duration of the slow calls without replies, after the client has closed the connection. Other calls have no limit, because a
+/// client may send writes after CLIENT REPLY OFF and close the connection at once.
+const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
+/// After a slow call without replies, the server looks for the end of the stream for up to this time, and up to [`READ_AHEAD_BYTES`].
+const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
+const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Reasons why the server closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -36,6 +44,8 @@ enum ConnectionError {
     Idle,
     #[error("the client sends many requests without the password, and reads no replies")]
     Unauthenticated,
+    #[error("the client has closed the connection, and its remaining requests take too long")]
+    Abandoned,
 }
 
 /// The requests that a client has sent and that the handler has not taken yet.
@@ -138,6 +148,8 @@ pub(crate) struct Connection<'a, S, H> {
     requests: Requests,
     output: Vec<u8>,
     read_size: ReadSize,
+    /// Total duration of the slow calls without replies since the client closed the connection.
+    time_after_close: Duration,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
@@ -154,6 +166,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             requests,
             output: Vec::new(),
             read_size: ReadSize(IDLE_BUFFER_BYTES),
+            time_after_close: Duration::ZERO,
             server: Arc::clone(&slot.server),
         }
     }
@@ -173,7 +186,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         loop {
             self.report_memory();
             self.client.wait_for_memory().await;
-            let was_restricted = self.requests.is_restricted;
+            let (was_restricted, began) = (self.requests.is_restricted, coarse_time());
             let mut next = self
                 .handler
                 .handle(&mut self.requests, &mut self.output)
@@ -185,13 +198,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 next = self.finish_requests();
             }
             self.report_memory();
+            let received = self.requests.input.len();
             if !self.output.is_empty() {
-                let received = self.requests.input.len();
                 self.send().await?;
-                // Requests that arrived during the sending may be the client's last ones.
-                if next == Next::Read && self.requests.input.len() > received {
-                    next = Next::Again;
-                }
+            } else if !self.requests.is_restricted {
+                self.check_abandoned(coarse_time() - began).await?;
+            }
+            // Requests that have arrived in the meantime may be the client's last ones.
+            if next == Next::Read && self.requests.input.len() > received {
+                next = Next::Again;
             }
             // Check this here as well: a client that sends requests without a pause must not prevent the server from stopping.
             if next != Next::Close && self.server.stopping.load(Ordering::Relaxed) {
@@ -226,6 +241,33 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         match self.client.closes_after_reply.load(Ordering::Relaxed) {
             true => Next::Close,
             false => Next::Read,
+        }
+    }
+
+    /// Fails if the client has gone and its requests take too long. `duration` is the time of a call of the handler that produced no replies.
+    /// Without replies no write can fail, so only the end of the stream shows that the client has gone.
+    async fn check_abandoned(&mut self, duration: Duration) -> Result<(), ConnectionError> {
+        if duration < SLOW_CALL {
+            return Ok(());
+        }
+        let (stream, input) = (&mut self.stream, &mut self.requests.input);
+        let before = input.len();
+        let finds_end = async {
+            while input.len() - before < READ_AHEAD_BYTES {
+                input.reserve(MAX_READ_BYTES);
+                if let Ok(0) | Err(_) = stream.read_buf(input).await {
+                    return true;
+                }
+            }
+            false
+        };
+        if time::timeout(READ_AHEAD_TIMEOUT, finds_end).await == Ok(true) {
+            self.time_after_close += duration;
+        }
+        count(&self.server.clients.stats.bytes_in, input.len() - before);
+        match self.time_after_close > MAX_TIME_AFTER_CLOSE {
+            true => Err(ConnectionError::Abandoned),
+            false => Ok(()),
         }
     }
 

@@ -76,7 +76,7 @@ const KEEPALIVE_PROBES: u32 = 4;
 /// Executes the requests of one connection.
 pub trait Handler: Send + 'static {
     /// Takes complete requests from `requests`, in order, and appends their replies to `replies`. The replies are sent only after this method
-    /// returns, so return [`Next::Again`] before they take much memory.
+    /// returns, so return [`Next::Again`] before they take much memory or time. Only then can the server notice that the client has gone.
     ///
     /// Report memory that the handler keeps with [`Client::set_memory`]. The server may close the connection at any `await`.
     fn handle(

@@ -40,6 +40,29 @@ pub fn check_reply_modes(port: u16) {
         );
     }
     assert!(exchange(port, "MULTI\nCLIENT REPLY OFF\nEXEC\nQUIT\n").contains("-EXECABORT"));
+    // The requests after a slow script are executed although the client has closed the connection.
+    let requests = b"CLIENT REPLY OFF\nEVAL 'while 1 do end' 0\nSET last 1\n";
+    let sent = TcpStream::connect(("127.0.0.1", port)).and_then(|mut to| to.write_all(requests));
+    sent.expect("the server receives the requests");
+    until("the last request is executed", || {
+        (ask(port, &["GET", "last"]) == Reply::bulk("1")).then_some(())
+    });
+}
+
+/// Checks that the server drops the pipelined slow scripts of a client that has gone. `mode` is the argument of CLIENT REPLY.
+pub fn check_scripts_of_closed_connection(port: u16, mode: &str) {
+    ask(port, &["SET", "a", "1"]);
+    // The server cannot receive these requests with one read, and they would take more than two hours.
+    let scripts = "EVAL 'while 1 do end' 0\n".repeat(8000);
+    let requests = format!("CLIENT REPLY {mode}\nCLIENT SETNAME gone\n{scripts}");
+    let is_listed = || exchange(port, "CLIENT LIST\nQUIT\n").contains("name=gone");
+    let sent = TcpStream::connect(("127.0.0.1", port)).and_then(|mut stream| {
+        stream.write_all(requests.as_bytes())?;
+        until("the connection is listed", || is_listed().then_some(()));
+        Ok(())
+    });
+    sent.expect("the server receives the requests");
+    until("the connection is closed", || (!is_listed()).then_some(()));
 }
 
 /// Checks that CLIENT LIST shows another connection, and that CLIENT KILL closes only the chosen one.

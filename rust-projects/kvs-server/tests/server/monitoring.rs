@@ -24,6 +24,14 @@ fn client_reply_suppresses_only_the_chosen_replies() {
 }
 
 #[test]
+fn slow_scripts_of_a_closed_connection_are_dropped() {
+    for mode in ["ON", "OFF"] {
+        let (server, _dir) = Server::in_memory(&[]);
+        client_commands::check_scripts_of_closed_connection(server.addr.port(), mode);
+    }
+}
+
+#[test]
 fn listed_connection_can_be_killed() {
     let (server, _dir) = Server::in_memory(&[]);
     client_commands::check_list_and_kill(server.addr.port());

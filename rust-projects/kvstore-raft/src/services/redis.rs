@@ -9,6 +9,7 @@ mod failover;
 use std::collections::VecDeque;
 use std::future::{pending, ready};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{
@@ -37,6 +38,8 @@ const MAX_GROUP_BYTES: usize = 1 << 20;
 const MAX_PLANNED_BYTES: usize = 4 << 20;
 /// Size of the replies, in bytes, at which they are sent before more requests are executed.
 const MAX_UNSENT_BYTES: usize = 1 << 20;
+/// Time after which the replies are sent before more requests are executed.
+const MAX_UNSENT_TIME: Duration = Duration::from_millis(50);
 /// Number of steps for which an idle connection keeps memory.
 const IDLE_STEPS: usize = 16;
 /// Maximum size of a request in bytes.
@@ -147,6 +150,7 @@ impl Handler for ClientHandler {
                 self.client.record_session(&self.session);
             }
         }
+        let deadline = coarse_time() + MAX_UNSENT_TIME;
         while let Some((protocol, step)) = self.steps.pop_front() {
             match step {
                 Step::Reply(reply) => encode(&reply, protocol, replies),
@@ -167,7 +171,9 @@ impl Handler for ClientHandler {
                     }
                 }
             }
-            if replies.len() >= MAX_UNSENT_BYTES {
+            if !self.steps.is_empty()
+                && (replies.len() >= MAX_UNSENT_BYTES || coarse_time() >= deadline)
+            {
                 return Next::Again;
             }
         }
