@@ -32,12 +32,15 @@ pub(super) fn prewrite(key: Bytes, intent: Intent, start_ts: Timestamp, mode: Mo
 pub(super) struct Led {
     pub(super) leads: AtomicBool,
     pub(super) questions: AtomicU64,
+    /// The node answers no request while a test holds this lock.
+    pub(super) pause: tokio::sync::Mutex<()>,
     pub(super) engine: Arc<MemoryEngine>,
 }
 
 impl Led {
     fn serve(&self, incoming: &RequestReceiver) {
         while let Some(input) = incoming.next(Duration::from_secs(30)) {
+            drop(self.pause.blocking_lock());
             let leads = self.leads.load(Ordering::Relaxed);
             match input {
                 NodeRequest::Stop => return,
@@ -95,6 +98,7 @@ impl World {
         let node = Arc::new(Led {
             leads: AtomicBool::new(true),
             questions: AtomicU64::new(0),
+            pause: tokio::sync::Mutex::default(),
             engine: Arc::new(MemoryEngine::new()),
         });
         let serving = Arc::clone(&node);

@@ -446,3 +446,28 @@ impl Keyspace for PlacementService {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use axum::body::Body;
+    use proto::tikv::pdpb::pd_server::PdServer;
+    use tower::ServiceExt;
+
+    use super::*;
+    use crate::services::tikv::fake::World;
+
+    #[tokio::test]
+    async fn timestamp_stream_ends_when_its_client_has_gone() {
+        let world = World::new();
+        let store = Arc::clone(&world.store);
+        let (requests, body) = mpsc::channel::<std::io::Result<Vec<u8>>>(1);
+        let body = Body::from_stream(ReceiverStream::new(body));
+        let request = axum::http::Request::post("/pdpb.PD/Tso").body(body);
+        let server = PdServer::new(PlacementService { store });
+        let replies = server.oneshot(request.unwrap()).await.unwrap();
+        assert!(!requests.is_closed());
+        drop(replies);
+        let ended = tokio::time::timeout(test_support::DEADLINE, requests.closed());
+        ended.await.unwrap();
+    }
+}

@@ -50,6 +50,7 @@ pub(super) async fn check_status(
         about_pessimistic_lock: request.resolving_pessimistic_lock,
         force_two_phases: request.force_sync_commit,
     };
+    let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
     let action = match status(store, check, admission.epoch(), &admission.region()).await? {
         TxnStatus::Alive { lock, pushed } => {
@@ -82,7 +83,6 @@ async fn status(
     epoch: Epoch,
     region: &KeyRange,
 ) -> Result<TxnStatus> {
-    let _permit = store.resolving.acquire().await;
     let (now, force_two_phases) = (check.now, check.force_two_phases);
     match store.change_unlimited(check.clone(), epoch).await {
         Err(Failure::Refused(Refusal::TxnNotFound { .. })) => {

@@ -137,6 +137,7 @@ pub(super) struct Store {
     /// the time it takes its snapshot until it is applied.
     deleting: Arc<RwLock<()>>,
     /// Limits the number of requests that check or resolve the locks of other transactions. Each can hold megabytes of keys while it waits.
+    /// Garbage collection needs no permit, because it resolves one lock at a time.
     pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,

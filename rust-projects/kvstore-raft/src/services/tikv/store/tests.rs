@@ -258,6 +258,23 @@ async fn unapplied_changes_count_towards_the_memory_limit() {
 }
 
 #[tokio::test]
+async fn reply_counts_as_memory_until_the_leadership_is_confirmed() {
+    let world = World::new();
+    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    world.prewrite(start).await.unwrap();
+    let repeated = prewrite(start, Mode::TwoPhases);
+    let (held, term, decided) = store.decide(repeated, epoch, Reads::Limited).await.unwrap();
+    let pause = world.node.pause.lock().await;
+    let mut reply = std::pin::pin!(store.finish(held, term, epoch, decided));
+    assert!(poll_fn(|context| Poll::Ready(reply.as_mut().poll(context).is_pending())).await);
+    assert!(store.state().latches.is_idle());
+    assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
+    drop(pause);
+    reply.await.unwrap();
+    assert_eq!(store.used_bytes.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test]
 async fn cancelled_write_leaves_the_queue_for_its_latches() {
     let world = World::new();
     let start = world.timestamp().await;
