@@ -80,7 +80,8 @@ impl Place {
             metrics_addr: None,
             metrics_public: false,
             clients: Default::default(),
-            token_file: (founders > 1).then(|| initial_token(self.dir.path())),
+            token_file: (founders > 1 || access.tls.tls_cert.is_some())
+                .then(|| initial_token(self.dir.path())),
             api: kvstore_raft::Api::V2,
             access,
             election_timeout: Duration::from_millis(150),

@@ -14,7 +14,7 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::process::{Child, ChildStderr, Command};
 use tokio::task::JoinSet;
 
-use crate::base::token::random;
+use crate::base::token::{Token, random};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{keep_token, new_token};
 use crate::{Api, DataDirError, token_file};
@@ -117,7 +117,11 @@ impl Dev {
         }
         if !token_file(&first_dir).exists() {
             RealFs.create_dir_all(&first_dir)?;
-            keep_token(&first_dir, &new_token()?)?;
+            // The other nodes have a token if only the directory of node 1 is missing.
+            let stored = nodes
+                .iter()
+                .find_map(|node| Token::read(&token_file(&node_dir(dir, node.id))).ok());
+            keep_token(&first_dir, &stored.map_or_else(new_token, Ok)?)?;
         }
         // The nodes exit when this pipe is closed. The operating system closes it even if this process is killed.
         let (input, _keep_running) = io::pipe()?;

@@ -21,7 +21,7 @@ use crate::base::http_listener::Gate;
 use crate::base::tls::is_local;
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
-use crate::bootstrap::join::{bootstrap_or_join, member};
+use crate::bootstrap::join::{bootstrap_or_join, conflict, member};
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::{Claim, Identity};
 use crate::data_dir::open::open_states;
@@ -97,6 +97,7 @@ impl RunError {
                 | BootstrapError::TokenNeeded
                 | BootstrapError::NewTokenNeeded
                 | BootstrapError::NoData { .. }
+                | BootstrapError::OtherToken(_)
                 | BootstrapError::ShortToken,
             ) => 2,
             Self::Node(NodeError::PeerAddress(_)) => 1,
@@ -110,6 +111,7 @@ impl RunError {
             | Self::Bootstrap(
                 BootstrapError::Refused(_)
                 | BootstrapError::OtherCluster { .. }
+                | BootstrapError::Conflict(_)
                 | BootstrapError::Join(AdminError::Refused(_) | AdminError::Token(_)),
             ) => 4,
             _ => 1,
@@ -139,6 +141,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         None => None,
     };
     let (claim, identity) = Claim::new(&config)?;
+    let starts_alone =
+        identity.cluster.is_none() && config.peers.is_empty() && config.join.is_none();
     let shared = view(&config, &identity, &authenticator);
     let (inbox, incoming) = NodeHandle::new();
     // The services are aborted when this set is dropped.
@@ -179,20 +183,19 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let (state, node) = (shared.clone(), inbox.clone());
     let clients = redis::serve(listener, state, node, guard, connections.clients, limits);
     services.spawn(clients);
-    services.spawn(require_proofs_after_upgrade(shared, config.data_dir));
+    let dir = config.data_dir;
+    services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
         () = stop => None,
-        served = services.join_next() => Some(format!("{served:?}")),
+        served = services.join_next() => Some(RunError::Service(format!("{served:?}"))),
+        error = conflict(&shared, &dir), if starts_alone => Some(error.into()),
         joined = &mut ended => return ended_with(joined, config.id),
     };
     inbox.stop();
     let ended = ended_with(ended.await, config.id);
     services.shutdown().await;
-    match (ended, failed) {
-        (Ok(()), Some(what)) => Err(RunError::Service(what)),
-        (ended, _) => ended,
-    }
+    ended.and(failed.map_or(Ok(()), Err))
 }
 
 /// Checks the addresses of other nodes, and reads the tokens that the options name.

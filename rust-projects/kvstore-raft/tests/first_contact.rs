@@ -55,6 +55,80 @@ fn only_node_1_creates_a_cluster_of_one_node() {
 }
 
 #[test]
+fn node_1_without_its_data_stops_when_its_cluster_calls() {
+    for has_token_option in [true, false] {
+        let place = place(2, 2);
+        let mut nodes = [1, 2].map(|id| place.start(id));
+        place.ask(1, &["SET", "key", "value"]);
+        nodes[0].kill();
+        fs::remove_dir_all(place.data_dir(1)).unwrap();
+        let addr = format!("127.0.0.1:{}", place.port(1));
+        let mut command = place.command(1, [addr, place.peer_addr(1)]);
+        command.env("HOME", place.path());
+        if has_token_option {
+            command.arg(place.token_option());
+        } else {
+            fs::copy(place.token_file(2), place.path().join(".keyproof-token")).unwrap();
+        }
+        let status = Process::start(command).unwrap().wait().unwrap();
+        assert_eq!(status.code(), Some(4));
+        nodes[1].kill();
+        let (code, said) = place.refusal(&[]);
+        assert_eq!(code, Some(4));
+        assert!(said.contains("check --data-dir"), "{said}");
+        fs::remove_file(place.data_dir(1).join("CONFLICT")).unwrap();
+        let _node = place.start_with(1, &[]);
+        place.ask(1, &["GET", "key"]);
+    }
+}
+
+#[test]
+fn cluster_with_another_token_cannot_stop_a_new_node() {
+    let place = place(2, 2);
+    let mut nodes = [1, 2].map(|id| place.start(id));
+    place.ask(1, &["SET", "key", "value"]);
+    nodes[0].kill();
+    fs::remove_dir_all(place.data_dir(1)).unwrap();
+    nodes[0] = place.start_with(1, &[]);
+    place.logs(1, "the token is wrong");
+    place.ask(1, &["SET", "key", "value"]);
+}
+
+#[test]
+fn wrong_token_file_does_not_replace_the_stored_token() {
+    let place = place(1, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["SET", "key", "value"]);
+    node.kill();
+    let stored = fs::read(place.token_file(1)).unwrap();
+    let (code, said) = place.refusal(&[place.token_option()]);
+    assert_eq!(code, Some(2));
+    assert!(said.contains("--previous-token-file"), "{said}");
+    assert_eq!(fs::read(place.token_file(1)).unwrap(), stored);
+}
+
+#[test]
+fn kvs_node_dev_keeps_the_token_if_node_1_is_missing() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = ["dev", "--nodes=2", "--port=0", "--json", "--data-dir=."];
+    let output = dir.path().join("output");
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-node"));
+    command.args(arguments).current_dir(&dir);
+    command.stdout(File::create(&output).unwrap());
+    let mut dev = Process::start(command).unwrap();
+    until("the addresses are printed", || {
+        fs::read(&output).unwrap().pop()
+    });
+    dev.terminate().unwrap();
+    let token = || fs::read(dir.path().join("node-2/TOKEN")).unwrap();
+    let before = token();
+    fs::remove_dir_all(dir.path().join("node-1")).unwrap();
+    let said = stderr(&kvs_node(&arguments, dir.path()));
+    assert!(said.contains("lost"), "{said}");
+    assert_eq!(token(), before);
+}
+
+#[test]
 fn node_refuses_the_target_of_an_interrupted_restore() {
     let place = place(1, 1);
     fs::create_dir_all(place.data_dir(1).join("copy.partial")).unwrap();

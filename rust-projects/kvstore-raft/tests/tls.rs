@@ -71,6 +71,18 @@ fn cluster_with_tls_works_and_accepts_a_new_node() {
 }
 
 #[test]
+fn new_cluster_with_certificates_needs_a_token_file() {
+    let place = place(2, 2);
+    let files = Authority::new("this cluster").issue(place.path(), "node-1");
+    for peers in [vec![], vec![format!("--peer=2={}", place.peer_addr(2))]] {
+        let (code, said) = place.refusal(&[files.options(), peers].concat());
+        assert_eq!(code, MISUSE, "{said}");
+        assert!(said.contains("--token-file token"), "{said}");
+        assert!(!place.data_dir(1).exists());
+    }
+}
+
+#[test]
 fn peer_without_a_valid_certificate_is_refused_and_logged() {
     let place = place(6, 3);
     let authority = Authority::new("this cluster");

@@ -135,7 +135,8 @@ impl Place {
         let others = (1..=self.founders).filter(|&peer| peer != id);
         let peers = others.map(|peer| format!("--peer={peer}={}", self.peer_addr(peer)));
         let mut all: Vec<_> = peers.chain(arguments.iter().cloned()).collect();
-        if self.founders > 1 && !all.iter().any(|found| found.starts_with("--token-file")) {
+        let has = |option| all.iter().any(|found| found.starts_with(option));
+        if (self.founders > 1 || has("--tls-cert")) && !has("--token-file") {
             all.push(self.token_option());
         }
         self.start_with(id, &all)

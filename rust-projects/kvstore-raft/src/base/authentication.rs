@@ -117,6 +117,12 @@ impl Authenticator {
         self.tokens.get().map(|[current, _]| current)
     }
 
+    /// Returns true if the tokens are set, and `token` is neither the current nor the previous one.
+    pub(crate) fn refuses(&self, token: &Token) -> bool {
+        let differs = |own: &Token| !own.matches(token.as_str());
+        self.tokens.get().is_some_and(|own| own.iter().all(differs))
+    }
+
     /// Allows or forbids connections without proofs, which nodes of release 0.1 need. Forbidding them closes all such connections that this
     /// side has opened.
     pub(crate) fn allow_old_nodes(&self, is_allowed: bool) {

@@ -13,9 +13,10 @@ use crate::base::authentication::Authenticator;
 use crate::base::config::Config;
 use crate::base::peer_protocol::{number, read_number};
 use crate::base::tls::Credentials;
-use crate::base::token::Token;
+use crate::base::token::{Token, write_private};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{is_stored, keep_token, new_token, token_file};
+use crate::node::cluster_state::Shared;
 
 /// Maximum time to wait for a leader that accepts this node.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
@@ -24,6 +25,8 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 const PAUSE: Duration = Duration::from_millis(200);
 /// Name of the file with the default token, in the user's home directory.
 const USER_TOKEN_FILE: &str = ".keyproof-token";
+/// Name of the file in the data directory that records [`BootstrapError::Conflict`].
+const CONFLICT_FILE: &str = "CONFLICT";
 
 /// Creates a new cluster with the other initial members, joins an existing one, or finds the cluster in the data directory. Stores the identity and
 /// returns it with the cluster's token.
@@ -37,6 +40,10 @@ pub(crate) async fn bootstrap_or_join(
 ) -> Result<(Identity, Token), BootstrapError> {
     let (given, credentials) = (authenticator.token().cloned(), &authenticator.credentials);
     let is_new = identity.cluster.is_none();
+    let conflict = config.data_dir.join(CONFLICT_FILE);
+    if conflict.exists() {
+        return Err(BootstrapError::Conflict(conflict));
+    }
     // A cluster that already has a short token keeps working with it.
     if let Some(token) = given.as_ref().filter(|token| token.is_short())
         && config.join.is_none()
@@ -51,6 +58,7 @@ pub(crate) async fn bootstrap_or_join(
                 None => Token::read(&token_file(&config.data_dir))?,
             };
             check_join_option(config, &identity, &token, credentials).await?;
+            check_stored_token(&config.data_dir, authenticator)?;
             (identity, token)
         }
         (true, Some(addr)) => {
@@ -68,14 +76,8 @@ pub(crate) async fn bootstrap_or_join(
         (true, None) => {
             let token = match given {
                 Some(token) => token,
-                None if config.peers.is_empty() => new_token()?,
-                // Without certificates, all nodes run on this machine.
-                None => match std::env::home_dir().filter(|_| !credentials.are_there()) {
-                    Some(home) => user_token(&home)?,
-                    None => return Err(BootstrapError::NewTokenNeeded),
-                },
+                None => set_default_token(config, authenticator)?,
             };
-            authenticator.set_token(token.clone(), None);
             let founding = Bootstrap {
                 identity,
                 peers: config.peers(),
@@ -98,6 +100,48 @@ pub(crate) async fn bootstrap_or_join(
         tracing::info!(cluster = identity.cluster_text(), "joined the cluster");
     }
     Ok((identity, token))
+}
+
+/// Waits until a node of another cluster has sent a message to this node, which has just created a cluster of one node. Records this in the data
+/// directory `dir`, so that an automatic restart fails too.
+pub(crate) async fn conflict(shared: &Shared, dir: &Path) -> BootstrapError {
+    shared.until(|view| view.is_expected_elsewhere).await;
+    let file = dir.join(CONFLICT_FILE);
+    if let Err(error) = write_private(&file, "") {
+        tracing::warn!(%error, "cannot record the conflict with another cluster in the data directory");
+    }
+    BootstrapError::Conflict(file)
+}
+
+/// Checks that the stored token is the current or the previous token of the options. A missing or damaged file may be replaced.
+fn check_stored_token(dir: &Path, authenticator: &Authenticator) -> Result<(), BootstrapError> {
+    let file = token_file(dir);
+    match Token::read(&file) {
+        Ok(stored) if authenticator.refuses(&stored) => Err(BootstrapError::OtherToken(file)),
+        _ => Ok(()),
+    }
+}
+
+/// Chooses, sets and returns the token of a new cluster whose initial members have no `--token-file`.
+fn set_default_token(
+    config: &Config,
+    authenticator: &Authenticator,
+) -> Result<Token, BootstrapError> {
+    // With certificates, the nodes may run on several machines, which have no common home directory.
+    if authenticator.credentials.are_there() {
+        return Err(BootstrapError::NewTokenNeeded);
+    }
+    let home = std::env::home_dir();
+    let (token, previous) = if config.peers.is_empty() {
+        // Accept the user's token too, so that a cluster in which this node has lost its directory can cause a [`conflict`].
+        let of_user = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
+        (new_token()?, of_user)
+    } else {
+        let home = home.ok_or(BootstrapError::NewTokenNeeded)?;
+        (user_token(&home)?, None)
+    };
+    authenticator.set_token(token.clone(), previous);
+    Ok(token)
 }
 
 /// Returns the token that all nodes of a user share by default. Creates it in the user's directory `home` if it is missing.

@@ -21,7 +21,7 @@ pub enum BootstrapError {
     TokenNeeded,
     /// An initial member of a new cluster has no `--token-file`, and cannot use the token in the user's home directory.
     #[error(
-        "the new cluster needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`"
+        "the new cluster needs a token: create one with `{CREATE_TOKEN}`, and start all initial members with `--token-file token`. If the cluster exists already, check --data-dir"
     )]
     NewTokenNeeded,
     /// The token of `--token-file` is new to the cluster, and too short.
@@ -29,6 +29,17 @@ pub enum BootstrapError {
         "the token in --token-file has fewer than {MIN_TOKEN_CHARS} characters: create a random one with `{CREATE_TOKEN}`"
     )]
     ShortToken,
+    /// Neither `--token-file` nor `--previous-token-file` contains the token of the data directory.
+    #[error(
+        "the token in --token-file differs from the one in {}: omit --token-file. To change the token, pass a copy of that file as --previous-token-file", .0.display()
+    )]
+    OtherToken(std::path::PathBuf),
+    /// This node has created a cluster of one node, but another cluster with the same token has a member with its number and address. Contains the
+    /// file that records this.
+    #[error(
+        "node 1 started without data and created a new cluster, but an existing cluster expects its node 1 at this address: check --data-dir, and that its disk is mounted. To keep the new cluster, choose another --peer-addr and delete {}", .0.display()
+    )]
+    Conflict(std::path::PathBuf),
     /// A node other than node 1 has no data, and neither `--peer` nor `--join`.
     #[error(
         "{} contains no data of node {id}: check --data-dir, and that its disk is mounted. A new node needs --peer or --join; a new cluster of one node needs --id 1", dir.display()

@@ -32,6 +32,8 @@ pub(crate) struct ClusterState {
     pub(crate) founders: BTreeSet<NodeId>,
     /// TiKV API version that a new cluster gets if this node is its first leader.
     pub(crate) api: Api,
+    /// True if a node of another cluster has proved the token and sent a message to this node's id, while this cluster had no other member.
+    pub(crate) is_expected_elsewhere: bool,
 }
 
 impl ClusterState {
@@ -109,6 +111,14 @@ impl Shared {
     pub(crate) async fn until(&self, is_so: impl FnMut(&ClusterState) -> bool) {
         // The sender lives as long as `self`, so waiting cannot fail.
         let _ = self.0.subscribe().wait_for(is_so).await;
+    }
+
+    /// Records that a node of another cluster has proved the token and sent a message to this node's id.
+    pub(crate) fn report_other_cluster(&self) {
+        self.0.send_if_modified(|view| {
+            let is_alone = view.registry.members().count() <= 1;
+            is_alone && !std::mem::replace(&mut view.is_expected_elsewhere, true)
+        });
     }
 
     pub(crate) fn stand(&self, standing: Leadership) {

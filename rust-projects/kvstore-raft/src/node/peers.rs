@@ -355,6 +355,16 @@ impl Service {
             ));
         }
         if message.cluster != view.cluster {
+            if connection.knows_token() && message.to == view.identity.node {
+                drop(view);
+                self.shared.report_other_cluster();
+                if self.lines.lets_through("cluster") {
+                    tracing::warn!(
+                        peer = message.from,
+                        "a node of another cluster expects a member with this node's id at this address: check --data-dir and --peer-addr"
+                    );
+                }
+            }
             return Err(Status::permission_denied(
                 "this node belongs to another cluster",
             ));
