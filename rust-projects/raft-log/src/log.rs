@@ -90,16 +90,8 @@ impl RaftLog {
             closed,
             active,
             spares,
-            mut next_id,
+            next_id,
         } = open(&directory)?;
-        let active = match active {
-            Some(active) => active,
-            None => {
-                let created = directory.create(next_id, 0);
-                next_id += 1;
-                created.map_err(|error| full_or(error, dir))?
-            }
-        };
         let mut log = Self {
             directory,
             groups: outcome.groups,
@@ -415,13 +407,6 @@ impl RaftLog {
         let frame = finish_frame(frame, head, self.active.header.salt, self.active.position);
         let written = self.active.append(&frame);
         self.or_poison(written)
-    }
-}
-
-fn full_or(error: storage::Error, dir: &Path) -> Error {
-    match error {
-        storage::Error::DiskFull { .. } => disk_full(dir),
-        error => error.into(),
     }
 }
 

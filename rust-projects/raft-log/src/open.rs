@@ -21,8 +21,8 @@ use crate::{CutTail, Result};
 pub(crate) struct Opened {
     pub(crate) outcome: Outcome,
     pub(crate) closed: Vec<Closed>,
-    /// The segment for the next frame; `None` if a new one must be created.
-    pub(crate) active: Option<Segment>,
+    /// The segment for the next frame.
+    pub(crate) active: Segment,
     /// Empty segments that were created in advance.
     pub(crate) spares: Vec<Segment>,
     pub(crate) next_id: u32,
@@ -31,7 +31,7 @@ pub(crate) struct Opened {
 /// Reads all segments. The caller holds the directory's lock.
 pub(crate) fn open(directory: &Directory) -> Result<Opened> {
     let found = directory.list()?;
-    let next_id = found.last().map_or(1, |last| last.id + 1);
+    let mut next_id = found.last().map_or(1, |last| last.id + 1);
     let tails = tail_candidates(found.iter().map(|segment| (segment.id, segment.len)));
     let mut reader = Reader {
         directory,
@@ -59,6 +59,17 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
     } = reader;
     let mut outcome = replay.finish(&directory.path);
     outcome.recovered.tail = tail;
+    // The next segment must exist before the damaged one gets its footer. Otherwise it would be missing after a crash.
+    let active = if writable.is_empty() {
+        let created = directory.create(next_id, 0);
+        next_id += 1;
+        created.map_err(|error| match error {
+            storage::Error::DiskFull { .. } => disk_full(&directory.path),
+            error => error.into(),
+        })?
+    } else {
+        writable.remove(0)
+    };
     if let Some((mut segment, has_state)) = damaged_tail {
         segment.seal(outcome.seq)?;
         closed.push(Closed {
@@ -67,7 +78,6 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
         });
         closed.sort_by_key(|segment| segment.id);
     }
-    let active = (!writable.is_empty()).then(|| writable.remove(0));
     Ok(Opened {
         outcome,
         closed,
@@ -111,7 +121,10 @@ impl Reader<'_> {
                     self.close(found.id, found.len, false);
                 } else {
                     self.replay.note(place);
-                    self.directory.remove(found.id)?;
+                    // Keep the last file until another one follows it. Otherwise the next open would miss a segment.
+                    if found.id != self.last_id {
+                        self.directory.remove(found.id)?;
+                    }
                 }
             }
         }

@@ -327,3 +327,31 @@ fn moving_damaged_entries_to_a_new_segment_fails() {
     drop(log);
     assert_eq!(damaged(&open(&disk).unwrap().1), [9]);
 }
+
+#[test]
+fn damaged_spare_segments_do_not_look_like_a_missing_end() {
+    let disk = FaultFs::new();
+    let mut log = open(&disk).unwrap().0;
+    let mut last = 0;
+    while log.stats().segments == 1 {
+        last += 1;
+        log.append(&[(1, entries(1, [last]))]).unwrap();
+    }
+    // The first segment has its footer. The frames in the second one were not synced.
+    let disk = disk.crash(CrashMode::LoseAll);
+    for spare in &segments(&disk)[1..] {
+        let file = disk.open(spare).unwrap();
+        assert_eq!(file.len().unwrap(), 32);
+        file.write_all_at(b"damage", 0).unwrap();
+    }
+    for _ in 0..3 {
+        let (mut log, recovered) = open(&disk).unwrap();
+        assert_eq!(intact(&recovered)[&1].entries.len() as u64, last - 1);
+        log.sync().unwrap();
+    }
+    let mut log = open(&disk).unwrap().0;
+    log.append(&[(1, entries(1, last..last + 50))]).unwrap();
+    log.close().unwrap();
+    drop(open(&disk).unwrap());
+    content(&open(&disk).unwrap().1);
+}
