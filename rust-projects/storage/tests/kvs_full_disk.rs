@@ -4,12 +4,12 @@
 
 mod support;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, Error, KeyRange, Reader};
+use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Reader};
 use support::open_with;
 
 const SEGMENT: u64 = 1500;
@@ -230,4 +230,32 @@ fn refused_writes_do_not_use_up_segment_numbers() {
     disk.set_capacity(None);
     put().unwrap();
     assert!(support::segments(&disk)[1].ends_with("0000000002.segment"));
+}
+
+#[test]
+fn compaction_keeps_the_reserve_while_a_backup_exists() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    for number in 0..200 {
+        engine.put(&key(number), &[b'x'; 100]).unwrap();
+    }
+    for number in (0..200).step_by(2) {
+        engine.write(Batch::new().delete(key(number))).unwrap();
+    }
+    let backup = Path::new("/backup");
+    engine.checkpoint(backup).unwrap();
+    leave(&disk, 0);
+    let _ = engine.maintain();
+    let reserved = disk.read(Path::new("/data/RESERVE")).unwrap().len() as u64;
+    assert!(reserved > RESERVE * 3 / 4, "{reserved}");
+    let mut flush = Batch::new();
+    flush.delete_range(KeyRange::prefix(b"key00"));
+    engine.write(&flush).unwrap();
+
+    let before = engine.stats().disk_bytes;
+    for path in disk.list(backup).unwrap() {
+        disk.remove(&path).unwrap();
+    }
+    engine.maintain().unwrap();
+    assert!(engine.stats().disk_bytes < before * 3 / 4);
 }

@@ -164,6 +164,10 @@ pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
     /// I/O errors, for example if the file system has no hard links or the names are on different devices.
     fn hard_link(&self, from: &Path, to: &Path) -> Result<()>;
 
+    /// Returns true if the file has another name, so that removing `path` frees no space. Returns false if this is
+    /// unknown.
+    fn has_other_names(&self, path: &Path) -> bool;
+
     /// Creates a directory and its missing parents. All of them survive a power loss.
     ///
     /// # Errors

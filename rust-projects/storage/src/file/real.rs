@@ -234,6 +234,10 @@ impl FileSystem for RealFs {
         fs::hard_link(from, to).map_err(|source| Error::io("link", to, source))
     }
 
+    fn has_other_names(&self, path: &Path) -> bool {
+        fs::metadata(path).is_ok_and(|metadata| metadata.nlink() > 1)
+    }
+
     fn create_dir_all(&self, dir: &Path) -> Result<()> {
         if dir.is_dir() {
             return Ok(());

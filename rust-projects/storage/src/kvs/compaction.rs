@@ -249,6 +249,12 @@ impl EngineInner {
                 let pinned = *lock(&segment.pinned_by);
                 pinned.is_none() || pinned != oldest
             })
+            // If a backup shares the file, removing the segment frees no space. Its copy would use up the reserve.
+            .filter(|segment| {
+                scarce.is_none()
+                    || segment.live_bytes() == 0
+                    || !self.options.files.has_other_names(&segment.path)
+            })
             .cloned()
             .collect();
         candidates.sort_by_cached_key(|segment| {

@@ -366,6 +366,12 @@ impl Disk {
         self.names.cached.get(path).copied()
     }
 
+    /// Returns the number of names of the file at `path`.
+    pub(super) fn count_names(&self, path: &Path) -> usize {
+        let (id, ids) = (self.lookup(path), self.names.cached.values());
+        ids.filter(|&&other| Some(other) == id).count()
+    }
+
     pub(super) fn inode(&self, id: InodeId) -> &Inode {
         &self.inodes[&id]
     }

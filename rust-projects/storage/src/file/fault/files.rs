@@ -132,6 +132,10 @@ impl FileSystem for FaultFs {
         })
     }
 
+    fn has_other_names(&self, path: &Path) -> bool {
+        self.state().disk.count_names(path) > 1
+    }
+
     fn create_dir_all(&self, dir: &Path) -> Result<()> {
         let operation = Operation::CreateDir { dir: dir.into() };
         self.change(operation, |state| {
