@@ -70,8 +70,31 @@ fn repair_removes_keys_that_share_their_chunks() {
     store.data.write(&old_records).unwrap();
     store.call("SETRANGE other 70000 c");
     let removed = keyspace::repair(&store.data).unwrap().removed_keys;
-    let expected = ["new", "old"].map(|key| (Database::default(), key.into()));
+    let saved_as = "kvs-admin-recovered:0";
+    let expected = ["new", "old"].map(|key| (Database::default(), key.into(), saved_as.into()));
     assert_eq!(removed, expected);
     assert_eq!(store.call("EXISTS old new"), Reply::Integer(0));
     assert_eq!(store.call("GETRANGE other 70000 70000"), Reply::bulk("c"));
+}
+
+#[test]
+fn repair_keeps_the_value_of_a_lost_rename() {
+    let mut store = Store::new();
+    store.call("SETRANGE staging 70000 a");
+    let mut old_records = Batch::new();
+    for (key, value) in stored(&store.data) {
+        if key.ends_with(b"staging") {
+            old_records.put(key, value);
+        }
+    }
+    store.call("RENAME staging live");
+    store.call("APPEND live b");
+    let value = store.call("GET live");
+    store.data.write(&old_records).unwrap();
+    keyspace::repair(&store.data).unwrap();
+    let again = keyspace::repair(&store.data).unwrap();
+    assert_eq!(again, keyspace::Repair::default());
+    assert_eq!(store.call("RENAME kvs-admin-recovered:0 live"), Reply::OK);
+    assert!(store.call("GET live") == value);
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(1));
 }

@@ -15,6 +15,11 @@ pub(crate) enum Failure {
     )]
     DamagedSource { from: PathBuf, findings: usize },
     #[error(
+        "{} may be incomplete, because its file segments.hint is empty or damaged: restore another backup; to accept that keys may be missing, copy this one with `kvs-admin backup`",
+        .0.display()
+    )]
+    UnusableList(PathBuf),
+    #[error(
         "{} belongs to a node of a cluster, whose data must not differ from that of the other nodes: remove the node with `kvs-admin cluster remove`, and add a new one with an empty directory and another id",
         .0.display()
     )]

@@ -241,6 +241,8 @@ struct RemovedKey {
     database: u8,
     /// The key, with escape sequences for bytes that are not printable ASCII.
     key: String,
+    /// The new key that has the value.
+    saved_as: String,
 }
 
 impl Repaired {
@@ -257,12 +259,13 @@ impl Repaired {
             actions: report.actions.iter().map(Step::from).collect(),
             dropped: report.dropped().map(Finding::from).collect(),
             restored_records: keys.restored_records,
-            removed_keys: Vec::from_iter(keys.removed_keys.iter().map(|(database, key)| {
-                RemovedKey {
+            removed_keys: Vec::from_iter(keys.removed_keys.iter().map(
+                |(database, key, saved_as)| RemovedKey {
                     database: database.number(),
                     key: key.escape_ascii().to_string(),
-                }
-            })),
+                    saved_as: saved_as.escape_ascii().to_string(),
+                },
+            )),
         }
     }
 }
@@ -278,10 +281,15 @@ impl fmt::Display for Repaired {
         if self.restored_records > 0 {
             writeln!(f, "restored internal records: {}", self.restored_records)?;
         }
-        for RemovedKey { database, key } in &self.removed_keys {
+        for RemovedKey {
+            database,
+            key,
+            saved_as,
+        } in &self.removed_keys
+        {
             writeln!(
                 f,
-                "removed  key \"{key}\" of database {database}: its value was mixed with that of another key"
+                "removed  key \"{key}\" of database {database}: it shared its value with another key; the value is now in key \"{saved_as}\""
             )?;
         }
         let verb = if self.dry_run { "would be" } else { "was" };
@@ -303,6 +311,12 @@ impl fmt::Display for Repaired {
                 f,
                 "keys whose last change was in the dropped bytes have their earlier values again"
             )?;
+            if self.dry_run {
+                writeln!(
+                    f,
+                    "if two keys then share a large value, the repair removes both and stores the value under a new key"
+                )?;
+            }
         }
         writeln!(f, "{} {verb} repaired", self.dir)
     }

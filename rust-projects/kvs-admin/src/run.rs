@@ -37,6 +37,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             )?;
         }
         Action::Restore { from, dir: to } => {
+            if kvs::has_unusable_list(&RealFs, from)? {
+                return Err(Failure::UnusableList(from.clone()));
+            }
             report::print(&copy::copy(from, to)?, json)?;
         }
         Action::Cluster(verb) => cluster::run(verb, json)?,

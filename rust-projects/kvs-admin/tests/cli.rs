@@ -254,6 +254,21 @@ fn backup_whose_end_is_cut_off_is_not_restored() {
 }
 
 #[test]
+fn backup_without_an_intact_segment_list_is_not_restored() {
+    for list in ["", "damaged"] {
+        let data = data();
+        let (backup, restored) = (data.path("backup"), data.path("restored"));
+        assert_code(&run(&["backup", &data.dir, &backup]), 0);
+        fs::remove_file(data.path("backup/0000000001.segment")).unwrap();
+        fs::write(data.path("backup/segments.hint"), list).unwrap();
+        let output = run(&["restore", &backup, &restored]);
+        assert_code(&output, 1);
+        assert!(stderr(&output).contains("kvs-admin backup"), "{output:?}");
+        assert_code(&run(&["backup", &backup, &restored]), 0);
+    }
+}
+
+#[test]
 fn read_only_backup_is_restored_into_a_mount_point() {
     let data = data();
     let (backup, restored) = (data.path("backup"), data.path("restored"));

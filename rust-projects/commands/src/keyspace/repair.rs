@@ -16,8 +16,9 @@ const BATCH_CHANGES: usize = 1000;
 pub struct Repair {
     /// Number of lost records that were written again: entries of the columns `expiry` and `large`, and the next id for chunks.
     pub restored_records: u64,
-    /// The keys that were removed because their heads point to the same chunks. The records do not show which key owns them.
-    pub removed_keys: Vec<(Database, Bytes)>,
+    /// The keys that were removed because their heads point to the same chunks. The records do not show which key owns them. The third
+    /// element is the new key that has the value now.
+    pub removed_keys: Vec<(Database, Bytes, Bytes)>,
 }
 
 /// Ensures that a command on one key cannot read or change the value of another key, and that expired keys are removed. Reads all heads, and
@@ -32,12 +33,11 @@ pub fn repair(engine: &dyn Engine) -> Result<Repair> {
         for (id, owners) in list_heads(engine, database, &mut repair)? {
             next_id = next_id.max(id.saturating_add(1));
             if owners.len() > 1 {
-                let mut batch = Batch::new();
-                for (key, head) in owners {
-                    head.remove(engine, database, &key, &mut batch)?;
-                    repair.removed_keys.push((database, key));
-                }
-                engine.write(&batch)?;
+                let saved_as = move_to_new_key(engine, database, id, &owners)?;
+                let removed = owners
+                    .into_iter()
+                    .map(|(key, _)| (database, key, saved_as.clone()));
+                repair.removed_keys.extend(removed);
             }
         }
         // Chunks whose head is lost would show up in the gaps of a new value with the same id.
@@ -49,6 +49,35 @@ pub fn repair(engine: &dyn Engine) -> Result<Repair> {
         repair.restored_records += 1;
     }
     Ok(repair)
+}
+
+/// Replaces the keys `owners`, which all point to the chunks with this `id`, by one new key without an expiry. Returns the new key.
+fn move_to_new_key(
+    engine: &dyn Engine,
+    database: Database,
+    id: u64,
+    owners: &[(Bytes, Head)],
+) -> Result<Bytes> {
+    let mut new_key = format!("kvs-admin-recovered:{id}").into_bytes();
+    while engine.contains(&database.value_key(&new_key))? {
+        new_key.push(b'+');
+    }
+    let mut batch = Batch::new();
+    for (key, head) in owners {
+        batch.delete(database.value_key(key));
+        head.unlist(database, key, &mut batch);
+    }
+    // The longest value includes the chunks of the others.
+    if let Some((_, longest)) = owners.iter().max_by_key(|(_, head)| head.len()) {
+        let head = Head {
+            expires_at_ms: None,
+            ..longest.clone()
+        };
+        batch.put(database.value_key(&new_key), head.encode());
+        batch.put(database.large_key(&new_key), "");
+    }
+    engine.write(&batch)?;
+    Ok(new_key.into())
 }
 
 /// Adds the missing entries to the columns `expiry` and `large`. Returns the keys and heads of the large values, by the id of their chunks.

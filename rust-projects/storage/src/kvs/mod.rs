@@ -75,6 +75,7 @@ pub use hint::decode_any as decode_hint_for_fuzzing;
 pub use options::{CutTail, Options, Recovery, Stats};
 pub use repair::{Action, RepairReport, plan_repair, repair};
 pub use reserve::{Purpose, Reserve};
+pub use segment_list::has_unusable_list;
 pub use verify::{Finding, FindingKind, HintState, Progress, Report, SegmentReport, verify};
 
 use self::apply::WriteInput;

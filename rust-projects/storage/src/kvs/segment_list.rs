@@ -42,6 +42,14 @@ pub(super) fn read(files: &dyn FileSystem, dir: &Path) -> Result<Option<Vec<u32>
     Ok(ids.map(|ids| ids.map(u32::from_le_bytes).collect()))
 }
 
+/// Returns true if the list of segments in `dir` exists, but is empty or damaged. A missing segment is then not noticed.
+///
+/// # Errors
+/// I/O errors.
+pub fn has_unusable_list(files: &dyn FileSystem, dir: &Path) -> Result<bool> {
+    Ok(files.exists(&path(dir))? && read(files, dir)?.is_none_or(|ids| ids.is_empty()))
+}
+
 /// Replaces the list, durably.
 pub(super) fn write(files: &dyn FileSystem, dir: &Path, ids: &[u32]) -> Result<()> {
     let mut bytes: Vec<_> = ids.iter().flat_map(|id| id.to_le_bytes()).collect();
