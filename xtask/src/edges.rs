@@ -31,7 +31,7 @@ const TABLE: &[(&str, &str)] = &[
         "kvs-server",
         "storage wire secrets command-line resp-server commands scripting",
     ),
-    ("replica", "storage wire commands scripting raft"),
+    ("replica", "storage wire commands scripting raft percolator"),
     ("history", ""),
     ("test-support", "wire"),
     ("percolator", "storage history"),

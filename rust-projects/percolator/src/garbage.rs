@@ -46,9 +46,20 @@ pub struct Collect {
 }
 
 impl Collect {
-    /// Maximum number of versions that one request removes, so that its changes fit into an entry of the log. If a request has removed this
-    /// number, send it again.
-    pub const MAX_VERSIONS: usize = 1024;
+    /// Returns the maximum number of versions that this request removes. If it has removed this number, send it again.
+    #[must_use]
+    pub fn max_versions(&self) -> usize {
+        deletions_per_batch(&self.keys)
+    }
+}
+
+/// Returns how many records of `keys` one batch may delete, so that it fits into the space that is reserved for a full disk.
+#[must_use]
+pub fn deletions_per_batch(keys: &[Bytes]) -> usize {
+    const MAX_DELETIONS: usize = 1024;
+    const MAX_KEYS_BYTES: usize = 128 << 10;
+    let longest = keys.iter().map(Bytes::len).fold(1, usize::max);
+    (MAX_KEYS_BYTES / longest).clamp(1, MAX_DELETIONS)
 }
 
 impl Request for Collect {
@@ -57,11 +68,11 @@ impl Request for Collect {
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
         let mut draft = Draft::new(columns);
-        let mut removed = 0;
+        let (mut removed, max_versions) = (0, self.max_versions());
         for key in &self.keys {
             let lock = columns.lock(key)?;
             if lock.is_none_or(|lock| lock.start_ts > self.safe_point) {
-                let limit = Self::MAX_VERSIONS - removed;
+                let limit = max_versions - removed;
                 removed += collect_key(&mut draft, key, self.safe_point, limit)?;
             }
         }

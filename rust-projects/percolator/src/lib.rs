@@ -71,7 +71,7 @@ pub use commit::Commit;
 pub use deadlock::{Deadlock, WaitFor, WaitGraph};
 pub use decided::Decided;
 pub use error::{ConflictReason, Error, Refusal, Result};
-pub use garbage::{Collect, Garbage, destroy, garbage};
+pub use garbage::{Collect, Garbage, deletions_per_batch, destroy, garbage};
 pub use in_flight::ConcurrencyManager;
 pub use latches::{Latches, Ticket};
 pub use layout::{Column, decode_key, default_key, lock_key, write_key};

@@ -260,9 +260,23 @@ impl Machine {
         Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
-    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] might not remove all of them.
+    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] would not remove all of them.
     pub(crate) fn has_many_expired(&self, now: StoreTime) -> Result<bool, MachineError> {
-        Ok(keyspace::count_due(self.engine.latest(), now, MAX_EXPIRED)? == MAX_EXPIRED)
+        self.expire(self.engine.latest(), now, &mut Batch::new())
+    }
+
+    /// Appends the deletions of one [`Body::Advance`] at the time `now` to `batch`. Returns true if further keys are expired.
+    pub(crate) fn expire(
+        &self,
+        reader: &dyn Reader,
+        now: StoreTime,
+        batch: &mut Batch,
+    ) -> Result<bool, MachineError> {
+        let max_bytes = match self.own.version {
+            Version::V0_1 => usize::MAX,
+            _ => keyspace::EXPIRY_STEP_BYTES,
+        };
+        Ok(keyspace::expire_due(reader, now, MAX_EXPIRED, max_bytes, batch)?.has_more)
     }
 
     /// Applies committed entries, of which the first must follow the last applied entry. Stops early once the commands have read and written
@@ -300,7 +314,7 @@ impl Machine {
         }
         batch.put(OWN_KEY, self.own.encode());
         engine.submit(&batch).or_else(|error| match error {
-            storage::Error::DiskFull { .. } => engine.submit(&without_overwritten(&batch)?),
+            storage::Error::DiskFull { .. } => engine.submit(&without_overwritten(&batch)),
             error => Err(error),
         })?;
         engine.commit()?;
@@ -372,7 +386,7 @@ impl Machine {
         match record.body {
             Body::Advance => {
                 self.own.backlog = 0;
-                keyspace::expire_due(reader, self.own.time, MAX_EXPIRED, batch)?;
+                self.expire(reader, self.own.time, batch)?;
             }
             Body::Check { at, noted } => {
                 let index = entry.id.index;

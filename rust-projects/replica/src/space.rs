@@ -35,8 +35,8 @@ const IDLE_BYTES: u64 = 64 << 10;
 /// A small amount of disk space, in bytes. Space is scarce if the room is below this amount. The server does not trim an idle log or change the
 /// leader to gain less than this amount.
 const SMALL_BYTES: u64 = 1 << 20;
-/// The engine key of the safe points of TiKV's garbage collection.
-const SAFE_POINTS_KEY: &[u8] = b"s";
+/// The engine key of the safe points of TiKV's garbage collection. User keys never begin with this byte.
+pub const SAFE_POINTS_KEY: &[u8] = b"s";
 /// The first byte of the engine keys of locks, as in the crate `percolator`.
 const LOCK_COLUMN: &[u8] = b"l";
 /// The first byte of the engine keys of commit and rollback records.
@@ -270,6 +270,33 @@ impl Replica {
         Ok(())
     }
 
+    /// Returns true if the disks have room for the deletions of the leader's own entry `body`. A deletion needs space too, until compaction has run.
+    pub(crate) fn admit_upkeep(&mut self, body: &Body) -> Result<bool, MachineError> {
+        if !self.has_little_room() {
+            return Ok(true);
+        }
+        // Without the time, the leader cannot propose the entry.
+        let Some(now) = self.entry_time() else {
+            return Ok(false);
+        };
+        let (reader, mut batch) = (self.machine.engine().latest(), Batch::new());
+        match body {
+            Body::Advance => {
+                self.machine.expire(reader, now, &mut batch)?;
+            }
+            Body::Evict(eviction) => {
+                eviction.apply(reader, &mut batch)?;
+            }
+            _ => {}
+        }
+        let bytes = batch_bytes(&batch);
+        let fits = bytes == 0 || self.admit(bytes, |_| Purpose::Deletion).is_ok();
+        if fits {
+            self.disks.extra += bytes as u64;
+        }
+        Ok(fits)
+    }
+
     /// Returns true if this server has no space to apply its log, and `request` deletes whole databases.
     pub(crate) fn makes_room(&self, request: &Request) -> bool {
         self.disks.apply_again.is_some() && purpose_of(request) == Purpose::Essential
@@ -460,16 +487,48 @@ fn purpose_of_command(name: &str) -> Purpose {
     }
 }
 
-/// Returns `batch` without the values that a later change in it overwrites or deletes.
-pub(crate) fn without_overwritten(batch: &Batch) -> storage::Result<Batch> {
-    let ranges = batch
-        .ops()
-        .iter()
-        .filter(|op| matches!(op, Op::DeleteRange { .. }));
-    let keys = storage::flatten(batch, |_| Box::new(std::iter::empty()))?;
-    let keys = keys.into_iter().map(|(key, value)| match value {
-        Some(value) => Op::Put { key, value },
-        None => Op::Delete { key },
-    });
-    Ok(ranges.cloned().chain(keys).collect())
+/// Returns `batch` without the changes of single keys that a later change in it overwrites or deletes.
+pub(crate) fn without_overwritten(batch: &Batch) -> Batch {
+    let (mut ranges, mut keys) = (Vec::new(), BTreeMap::new());
+    for op in batch.ops() {
+        match op {
+            Op::Put { key, .. } | Op::Delete { key } => {
+                keys.insert(key.clone(), op);
+            }
+            Op::DeleteRange { range } if range.is_empty() => {}
+            Op::DeleteRange { range } => {
+                let covered = keys.range::<Bytes, _>((range.start.as_ref(), range.end.as_ref()));
+                for key in covered.map(|(key, _)| key.clone()).collect::<Vec<Bytes>>() {
+                    keys.remove(&key);
+                }
+                ranges.push(op);
+            }
+        }
+    }
+    ranges
+        .into_iter()
+        .chain(keys.into_values())
+        .cloned()
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use percolator::{Timestamp, Write, WriteKind, lock_key, write_key};
+
+    use super::*;
+
+    #[test]
+    fn constants_match_the_records_of_transactions() {
+        let ts = Timestamp(1);
+        assert!(lock_key(b"key").starts_with(LOCK_COLUMN));
+        assert!(write_key(b"key", ts).starts_with(WRITE_COLUMN));
+        for protected in [false, true] {
+            let rollback = Write::rollback(ts, protected);
+            assert_eq!(rollback.encode().len(), ROLLBACK_BYTES);
+        }
+        for kind in [WriteKind::Put, WriteKind::Delete, WriteKind::Lock] {
+            assert!(Write::new(kind, ts, None).encode().len() > ROLLBACK_BYTES);
+        }
+    }
 }

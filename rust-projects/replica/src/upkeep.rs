@@ -140,7 +140,9 @@ impl Replica {
 
     fn propose_upkeep(&mut self, body: Body) -> Result<(), MachineError> {
         // If the proposal is refused, a later step repeats it.
-        if let Ok(LogId { index, .. }) = self.propose_records(vec![body])? {
+        if self.admit_upkeep(&body)?
+            && let Ok(LogId { index, .. }) = self.propose_records(vec![body])?
+        {
             self.upkeep.proposed = index;
         }
         Ok(())

@@ -43,8 +43,8 @@ pub(crate) use head::{Content, Head};
 pub use head::{Value, chunked_len_in, encode, expiry_in};
 pub use repair::{Repair, repair};
 pub(crate) use slot::Slot;
+pub use sweep::{EXPIRY_STEP_BYTES, Swept, expire_due, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
-pub use sweep::{Swept, count_due, expire_due, next_expiry};
 
 use crate::Result;
 use crate::clock::StoreTime;

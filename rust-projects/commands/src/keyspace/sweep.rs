@@ -6,21 +6,26 @@ use std::ops::Range;
 use bytes::{Buf, Bytes};
 use storage::{Batch, Direction, KeyRange, Reader};
 
-use super::{Column, Database, Head};
+use super::{Column, Database, Head, op_bytes};
 use crate::clock::{ABSOLUTE, StoreTime};
 use crate::{Error, Result};
+
+/// A value for the argument `max_bytes` of [`expire_due`]. The deletions then fit into the space that is reserved for a full disk.
+pub const EXPIRY_STEP_BYTES: usize = 256 << 10;
 
 /// Numbers of entries and keys that [`expire_due`] removed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub struct Swept {
-    /// Number of expiry entries removed, including outdated ones. If it is below the `limit` of [`expire_due`], no further entries are due.
+    /// Number of expiry entries removed, including outdated ones.
     pub entries: usize,
     /// Number of keys removed.
     pub keys: usize,
+    /// True if a limit was reached before all due entries were removed.
+    pub has_more: bool,
 }
 
-/// Removes up to `limit` due expiry entries, and the values that expire at those times. Write the batch to the engine before the next command and
-/// before the next call of this function.
+/// Removes up to `limit` due expiry entries, and the values that expire at those times. Takes no further entry once the deleted engine keys have
+/// `max_bytes` bytes. Write the batch to the engine before the next command and before the next call of this function.
 ///
 /// # Errors
 /// Reading failed, or a value or an expiry entry has an unknown format.
@@ -28,12 +33,17 @@ pub fn expire_due(
     reader: &dyn Reader,
     now: StoreTime,
     limit: usize,
+    max_bytes: usize,
     batch: &mut Batch,
 ) -> Result<Swept> {
     let mut swept = Swept::default();
-    let mut removals = Batch::new();
-    for entry in ExpiryEntry::merged(reader, now, passed_times(now))?.take(limit) {
-        let entry = entry?;
+    let (mut removals, mut bytes) = (Batch::new(), 0);
+    for entry in ExpiryEntry::merged(reader, now, passed_times(now))? {
+        if swept.entries == limit || bytes >= max_bytes {
+            swept.has_more = true;
+            break;
+        }
+        let (entry, before) = (entry?, removals.len());
         if let Some(head) = entry.head(reader)? {
             head.remove(reader, entry.database, &entry.key, &mut removals)?;
             swept.keys += 1;
@@ -41,19 +51,10 @@ pub fn expire_due(
             removals.delete(entry.engine_key());
         }
         swept.entries += 1;
+        bytes += removals.ops()[before..].iter().map(op_bytes).sum::<usize>();
     }
     batch.extend(removals);
     Ok(swept)
-}
-
-/// Returns the number of due expiry entries, but at most `limit`.
-///
-/// # Errors
-/// Reading failed.
-pub fn count_due(reader: &dyn Reader, now: StoreTime, limit: usize) -> Result<usize> {
-    Ok(ExpiryEntry::merged(reader, now, passed_times(now))?
-        .take(limit)
-        .count())
 }
 
 /// Returns the stored expiry time of the key that expires first in all databases, or `None` if no key expires.

@@ -160,7 +160,8 @@ impl World {
 
     fn sweep(&mut self) -> String {
         let mut batch = Batch::new();
-        let swept = keyspace::expire_due(&self.data, self.now(), 1000, &mut batch).unwrap();
+        let swept =
+            keyspace::expire_due(&self.data, self.now(), 1000, usize::MAX, &mut batch).unwrap();
         self.data.write(&batch).unwrap();
         format!("  {} entries, {} keys\n", swept.entries, swept.keys)
     }

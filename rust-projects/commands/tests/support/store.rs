@@ -79,7 +79,14 @@ impl Store {
     /// Removes up to `limit` expired keys, and returns the changes.
     pub(crate) fn sweep(&self, limit: usize) -> Batch {
         let mut batch = Batch::new();
-        keyspace::expire_due(&self.data, StoreTime::at(self.now_ms), limit, &mut batch).unwrap();
+        keyspace::expire_due(
+            &self.data,
+            StoreTime::at(self.now_ms),
+            limit,
+            usize::MAX,
+            &mut batch,
+        )
+        .unwrap();
         self.data.write(&batch).unwrap();
         batch
     }

@@ -109,7 +109,8 @@ impl ClockUpdater {
 fn remove_expired(engine: &dyn Durability, time: StoreTime) -> commands::Result<()> {
     loop {
         let mut batch = Batch::new();
-        keyspace::expire_due(engine.latest(), time, EXPIRE_SLICE, &mut batch)?;
+        let max_bytes = keyspace::EXPIRY_STEP_BYTES;
+        keyspace::expire_due(engine.latest(), time, EXPIRE_SLICE, max_bytes, &mut batch)?;
         if batch.is_empty() {
             return Ok(());
         }

@@ -253,7 +253,8 @@ impl Pipeline<'_> {
             return Ok((false, 0));
         }
         let engine = &*self.decider.engine;
-        let swept = keyspace::expire_due(engine.latest(), self.now, limit, &mut state.batch)?;
+        let (reader, max_bytes) = (engine.latest(), keyspace::EXPIRY_STEP_BYTES);
+        let swept = keyspace::expire_due(reader, self.now, limit, max_bytes, &mut state.batch)?;
         if state.batch.is_empty() {
             return Ok((false, 0));
         }
@@ -262,7 +263,7 @@ impl Pipeline<'_> {
             .map(|_| state.local.record(state.batch.ops()));
         state.batch.clear();
         submitted?;
-        Ok((swept.entries >= limit, swept.keys))
+        Ok((swept.has_more, swept.keys))
     }
 
     /// Submits the pending changes and appends the missing replies. Returns a position: the replies must not be sent before all changes up to it are

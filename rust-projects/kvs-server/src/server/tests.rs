@@ -249,6 +249,32 @@ fn fill_disk(server: &TestServer, client: &mut Client<TcpStream>, value: &str) -
 }
 
 #[test]
+fn long_keys_expire_on_a_full_disk() {
+    let disk = FaultFs::new();
+    let options = Options {
+        background: false,
+        files: Arc::new(disk.clone()),
+        ..Options::default()
+    };
+    let engine: Arc<dyn Durability> =
+        Arc::new(LogEngine::open(Path::new("/data"), options).unwrap());
+    let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
+    let (committer, committing) = Committer::start(Arc::clone(&engine)).unwrap();
+    let executor = Executor::new(Arc::clone(&engine), Arc::clone(&committer), &config).unwrap();
+    let mut batch = storage::Batch::new();
+    for number in 0..EXPIRE_SLICE {
+        let key = format!("{number:060000}");
+        commands::keyspace::set(&mut batch, key.as_bytes(), b"v", Some(0));
+    }
+    engine.submit(&batch).unwrap();
+    engine.commit().unwrap();
+    disk.set_capacity(Some(disk.used_bytes()));
+    let (has_more, keys) = executor.burst().expire(EXPIRE_SLICE).unwrap();
+    assert!(has_more && keys > 0);
+    committer.stop(committing);
+}
+
+#[test]
 fn on_a_full_disk_writes_fail_and_deletes_still_work() {
     for policy in [SyncPolicy::Always, SyncPolicy::Never] {
         let server = TestServer::start(policy);

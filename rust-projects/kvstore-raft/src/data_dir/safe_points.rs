@@ -1,10 +1,8 @@
 //! Reads the safe points of transactions from the replicated state. Garbage collection may remove old versions below a safe point.
 
 use percolator::SafePoints;
+use replica::SAFE_POINTS_KEY;
 use storage::Reader;
-
-/// The engine key under which the safe points are stored. User keys never begin with this byte.
-pub(crate) const SAFE_POINTS_KEY: &[u8] = b"s";
 
 /// Reads the safe points from the replicated state; `None` if they cannot be decoded.
 ///

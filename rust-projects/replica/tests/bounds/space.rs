@@ -5,11 +5,12 @@
 use std::path::Path;
 use std::sync::Arc;
 
+use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId, Refused};
 use replica::{Answer, Changes, Event, Recovered, Replica, Settings, Space};
-use storage::Batch;
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
+use storage::{Batch, Direction, KeyRange};
 use wire::Reply;
 
 use crate::set;
@@ -289,4 +290,67 @@ fn dry_runs_are_limited_between_two_disk_space_checks() {
         let applied = clients.iter().map(|&id| crate::applied(&mut cluster, id));
         assert_eq!(applied.collect::<Vec<_>>(), [true, false, true]);
     }
+}
+
+/// Returns a cluster of one server with 200 keys of 4 kB, which expire after `ttl_ms`. Its disk has room to delete about 50 of them.
+fn with_long_keys(ttl_ms: u64) -> (Cluster, FaultFs) {
+    let (mut cluster, disk) = with_small_disk(|_| {});
+    disk.set_capacity(None);
+    for number in 0..200 {
+        cluster.write(1, &format!("SET {number:04000} v PX {ttl_ms}"));
+    }
+    cluster.pass(100);
+    disk.set_capacity(Some(disk.used_bytes() + 400_000));
+    (cluster, disk)
+}
+
+/// Checks that the server removes only as many long keys as its disk allows, and the others once it has space.
+fn assert_long_keys_are_removed_in_steps(cluster: &mut Cluster, disk: &FaultFs) {
+    let stored = |cluster: &Cluster| {
+        let engine = cluster.servers[&1].machine().engine().latest();
+        let heads = engine.scan_keys(&KeyRange::prefix(b"r0"), Direction::Forward);
+        heads.count()
+    };
+    let space = Space {
+        reserved: 1_600_000,
+        reserved_for_deletions: 800_000,
+        ..Space::default()
+    };
+    cluster.step(1, Event::Space(space));
+    cluster.pass(5000);
+    let read = cluster.read(1, "EXISTS other");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))));
+    assert!((1..200).contains(&stored(cluster)), "{}", stored(cluster));
+    disk.set_capacity(None);
+    measure(cluster, &[1], AMPLE);
+    cluster.pass(2000);
+    assert_eq!(stored(cluster), 0);
+}
+
+#[test]
+fn long_keys_expire_in_steps_that_fit_on_the_disk() {
+    let (mut cluster, disk) = with_long_keys(2000);
+    assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
+}
+
+#[test]
+fn long_keys_are_evicted_in_steps_that_fit_on_the_disk() {
+    let (mut cluster, disk) = with_long_keys(1_000_000);
+    cluster.restart(1, |settings| {
+        settings.memory_limit = Some(MemoryLimit {
+            max_bytes: 1000,
+            policy: Policy::VolatileTtl,
+        });
+    });
+    assert_long_keys_are_removed_in_steps(&mut cluster, &disk);
+}
+
+#[test]
+fn flushall_makes_room_for_waiting_deletions_of_long_keys() {
+    let (mut cluster, _) = with_long_keys(2000);
+    cluster.pass(5000);
+    let client = cluster.write(1, "FLUSHALL");
+    cluster.pass(2000);
+    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
 }

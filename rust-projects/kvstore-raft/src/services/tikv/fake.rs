@@ -1,14 +1,14 @@
 //! A fake node for tests of the store. The test controls whether the node leads.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{Intent, Mode, Mutation, Prewrite, Timestamp};
 use raft::{LogId, Refused};
 use replica::{Answer, Epoch, Lead, Region};
-use storage::{Engine, MemoryEngine};
+use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
 use crate::node::cluster_state::{ClusterState, Leadership, Shared};
@@ -32,10 +32,17 @@ pub(super) fn prewrite(key: Bytes, intent: Intent, start_ts: Timestamp, mode: Mo
 pub(super) struct Led {
     pub(super) leads: AtomicBool,
     pub(super) questions: AtomicU64,
+    /// Larger changes are refused as on a full disk.
+    pub(super) room_bytes: AtomicUsize,
     pub(super) engine: Arc<MemoryEngine>,
 }
 
 impl Led {
+    fn has_room(&self, batch: &Batch) -> bool {
+        let sizes = batch.ops().iter().map(commands::keyspace::op_bytes);
+        sizes.sum::<usize>() <= self.room_bytes.load(Ordering::Relaxed)
+    }
+
     fn serve(&self, incoming: &RequestReceiver) {
         while let Some(input) = incoming.next(Duration::from_secs(30)) {
             let leads = self.leads.load(Ordering::Relaxed);
@@ -52,6 +59,7 @@ impl Led {
                     });
                 }
                 NodeRequest::Decided(changes, asker) => asker.tell(match leads {
+                    true if !self.has_room(&changes.batch) => Answer::Refused(Refused::DiskFull),
                     true => {
                         self.engine.write(&changes.batch).unwrap();
                         Answer::Done(LogId { term: 1, index: 1 })
@@ -95,6 +103,7 @@ impl World {
         let node = Arc::new(Led {
             leads: AtomicBool::new(true),
             questions: AtomicU64::new(0),
+            room_bytes: AtomicUsize::new(usize::MAX),
             engine: Arc::new(MemoryEngine::new()),
         });
         let serving = Arc::clone(&node);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use percolator::SafePoints;
 use storage::{Batch, Reader};
 
-use crate::data_dir::safe_points::{self, SAFE_POINTS_KEY};
+use crate::data_dir::safe_points;
 
 use super::store::{Failure, Store};
 use super::work::detached;
@@ -45,7 +45,7 @@ impl Store {
             let mut points = safe_points(lead.engine.latest())?;
             let changed = change(&mut points);
             let mut batch = Batch::new();
-            batch.put(SAFE_POINTS_KEY, points.encode());
+            batch.put(replica::SAFE_POINTS_KEY, points.encode());
             store.apply_anywhere(lead.term, batch).await?;
             Ok(changed)
         })

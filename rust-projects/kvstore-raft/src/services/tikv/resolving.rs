@@ -306,7 +306,10 @@ async fn resolve_all(
                 .push(lock.key);
         }
         for (start_ts, keys) in by_transaction {
-            finish_keys(store, keys, start_ts, fates[&start_ts], epoch, region).await?;
+            for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
+                let keys = keys.to_vec();
+                finish_keys(store, keys, start_ts, fates[&start_ts], epoch, region).await?;
+            }
         }
         if is_last {
             return Ok(());

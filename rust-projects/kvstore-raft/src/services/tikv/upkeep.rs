@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
-use percolator::{Collect, MvccReader, Timestamp, garbage};
+use percolator::{Collect, MvccReader, Timestamp, deletions_per_batch, garbage};
 use raft::Term;
 use storage::KeyRange;
 use tokio::time::sleep;
@@ -106,7 +106,7 @@ async fn collect(store: &Arc<Store>, safe_point: Timestamp) -> Result<(), Failur
         if !found.keys.is_empty() {
             let keys = found.keys;
             let request = Collect { keys, safe_point };
-            while store.change_unlimited(request.clone(), epoch).await? == Collect::MAX_VERSIONS {
+            while store.change_unlimited(request.clone(), epoch).await? == request.max_versions() {
                 sleep(BREATH).await;
             }
         }
@@ -126,8 +126,8 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
             let view = store.view(epoch).await?;
             run_blocking(|| values::expired(&*view, &range, now_ms, PAGE))?
         };
-        if !page.keys.is_empty() {
-            let keys = page.keys;
+        for keys in page.keys.chunks(deletions_per_batch(&page.keys)) {
+            let keys = keys.to_vec();
             store
                 .change_unlimited(values::Expire { keys, now_ms }, epoch)
                 .await?;
@@ -271,6 +271,30 @@ mod tests {
         let world = collect_all(&batch).await;
         // If the deletion were removed before the older values, one of them would stay.
         assert_eq!(count(&world, &Column::Write.range(&KeyRange::all())), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn long_keys_are_removed_on_a_full_disk() {
+        let (world, all) = (World::new(), KeyRange::all());
+        let keys = (0..100).map(|i| Bytes::from(format!("{i:08000}")));
+        for key in keys.clone().chain(keys.clone()) {
+            put(&world, &key).await;
+        }
+        let write = values::Write {
+            changes: keys.map(|key| (key, Some("v".into()))).collect(),
+            expires_at_ms: Some(1),
+        };
+        world.store.change(write, world.epoch()).await.unwrap();
+        let room = &world.node.room_bytes;
+        room.store(512 << 10, std::sync::atomic::Ordering::Relaxed);
+        let collected = collect(&world.store, world.timestamp().await).await;
+        let expired = expire(&world.store).await;
+        assert!(
+            collected.is_ok() && expired.is_ok(),
+            "{collected:?} {expired:?}"
+        );
+        assert_eq!(count(&world, &Column::Write.range(&all)), 100);
+        assert_eq!(count(&world, &values::column(&all)), 0);
     }
 
     #[tokio::test(flavor = "multi_thread")]
