@@ -31,10 +31,10 @@ const TABLE: &[(&str, &str)] = &[
         "kvs-server",
         "storage wire secrets command-line resp-server commands scripting",
     ),
-    ("replica", "storage wire commands scripting raft percolator"),
     ("history", ""),
     ("test-support", "wire"),
     ("percolator", "storage history"),
+    ("replica", "storage wire commands scripting raft percolator"),
     ("proto", ""),
     (
         "kvstore-raft",
