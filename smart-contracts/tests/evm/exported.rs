@@ -7,7 +7,7 @@ use std::process::Command;
 use alloy_primitives::{U256, hex};
 use alloy_sol_types::SolCall;
 use proof::key::{Origin, VerifyingKey};
-use proof::solidity::{self, ExportError};
+use proof::solidity::{self, Abi, ExportError};
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::CallError;
 use smart_contracts::verifier::{MAX_INPUTS, creation_code};
@@ -143,7 +143,7 @@ fn exported_verifiers_work_with_many_and_with_no_inputs() {
         let receipt = receipt.unwrap();
         let n = count as u64;
         assert!(
-            receipt.execution_gas <= 181_100 + 6_350 * n + 900 + 90 * n,
+            receipt.execution_gas <= 181_100 + 6_350 * n + 900 + 300 * n,
             "{n}: {}",
             receipt.execution_gas
         );
@@ -152,6 +152,68 @@ fn exported_verifiers_work_with_many_and_with_no_inputs() {
         let outcome = chain.send(ALICE, verifier, U256::ZERO, data.into());
         outcome.unwrap_err();
     }
+}
+
+/// Compiles and deploys a key's verifier, and checks that it returns the key's hash. Returns a function that calls the verifier.
+fn deployed(
+    modules: &Path,
+    abi: Abi,
+    key: &VerifyingKey,
+) -> impl FnMut(&[u8]) -> Result<Vec<u8>, CallError> + use<> {
+    let names: Vec<_> = (0..key.public()).map(|index| format!("x{index}")).collect();
+    let names: Vec<_> = names.iter().map(String::as_str).collect();
+    let source = solidity::export_as(abi, key, Origin::Unknown, "V0", &names).unwrap();
+    let code = &compile(modules, &[source])[0];
+    assert!(code.len() <= 24_576, "{} bytes", code.len());
+    let mut chain = new_chain();
+    let verifier = chain.deploy(ALICE, code, &[]).unwrap().created;
+    let mut call = move |data: &[u8]| {
+        let receipt = chain.send(ALICE, verifier, U256::ZERO, data.to_vec().into())?;
+        Ok(receipt.returned.to_vec())
+    };
+    let hash = call(&Verifier::keyHashCall {}.abi_encode()).unwrap();
+    assert_eq!(hash, solidity::key_hash(key).unwrap());
+    call
+}
+
+#[test]
+fn verifier_for_330_public_inputs_can_be_deployed() {
+    let Some(modules) = modules() else { return };
+    let prover = Prover::with_seed(330, 1);
+    let mut call = deployed(&modules, Abi::Reverting, &prover.verifying_key());
+    let mut data = prover.calldata(&arbitrary_inputs(330));
+    call(&data).unwrap();
+    let last = data.len() - 32;
+    data[last] = 0xff;
+    let Err(CallError::Reverted { data, .. }) = call(&data) else {
+        panic!("an input above r was accepted");
+    };
+    assert_eq!(U256::from_be_slice(&data[4..]), U256::from(329));
+}
+
+#[test]
+fn snarkjs_interface_returns_true_only_for_a_valid_proof() {
+    alloy_sol_types::sol! {
+        function verifyProof(uint[2] a, uint[2][2] b, uint[2] c, uint[2] inputs) returns (bool);
+    }
+    let Some(modules) = modules() else { return };
+    let prover = Prover::of(2);
+    let mut call = deployed(&modules, Abi::Snarkjs, &prover.verifying_key());
+    let mut accepts =
+        |data: &[u8]| verifyProofCall::abi_decode_returns(&call(data).unwrap()).unwrap();
+    let inputs = [U256::from(3), U256::from(4)];
+    let proof = prover.prove(&inputs);
+    let good = solidity::calldata_as(Abi::Snarkjs, &proof, &[3.into(), 4.into()]);
+    assert_eq!(good[..4], verifyProofCall::SELECTOR);
+    assert!(accepts(&good));
+    for at in (35..good.len()).step_by(32) {
+        let mut bad = good.clone();
+        bad[at] ^= 1;
+        assert!(!accepts(&bad), "byte {at}");
+    }
+    let mut plus_r = verifyProofCall::abi_decode(&good).unwrap();
+    plus_r.inputs[1] += crate::support::order();
+    assert!(!accepts(&plus_r.abi_encode()));
 }
 
 #[test]

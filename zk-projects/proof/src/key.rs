@@ -45,6 +45,8 @@ pub enum Origin {
     Insecure,
     /// The key was created by a ceremony with several contributors.
     Ceremony,
+    /// Only the verification key is available, which does not record how it was created.
+    Unknown,
 }
 
 /// The matrix that a coefficient belongs to.

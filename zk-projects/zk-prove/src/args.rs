@@ -6,7 +6,8 @@ pub(crate) mod keys;
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
+use proof::solidity;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -108,12 +109,18 @@ pub(crate) enum Command {
 #[derive(Debug, Subcommand)]
 pub(crate) enum Export {
     /// Print the verifier contract of a key, in Solidity
+    #[command(after_help = "Examples:
+  zk-prove export solidity keys > Verifier.sol
+  zk-prove export solidity my.zkey --abi snarkjs > Verifier.sol")]
     Solidity {
-        /// A .zkey, or a verification_key.json
+        /// Directory that `setup` wrote, a .zkey, or a verification_key.json
         key: PathBuf,
-        /// Name of the contract
-        #[arg(long, default_value = "Verifier")]
-        contract: String,
+        /// Name of the contract. Default: Verifier, or Groth16Verifier with `--abi snarkjs`
+        #[arg(long)]
+        contract: Option<String>,
+        /// Interface of the contract
+        #[arg(long, value_enum, default_value_t)]
+        abi: Abi,
         /// Statement whose public inputs name the contract's arguments. Default names: input0, input1, ...
         #[arg(long, value_name = "NAME", alias = "app")]
         statement: Option<String>,
@@ -127,6 +134,9 @@ pub(crate) enum Export {
         proof: PathBuf,
         /// Public inputs, such as public.json
         public: PathBuf,
+        /// Interface of the contract
+        #[arg(long, value_enum, default_value_t)]
+        abi: Abi,
     },
     /// Write the constraints of a statement as a .r1cs file
     R1cs {
@@ -141,6 +151,24 @@ pub(crate) enum Export {
         /// Proving key, a .zkey file
         zkey: PathBuf,
     },
+}
+
+#[derive(Debug, Clone, Copy, Default, ValueEnum)]
+pub(crate) enum Abi {
+    /// `verify(proof, inputs...)`, which reverts unless the proof is valid
+    #[default]
+    Reverting,
+    /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs
+    Snarkjs,
+}
+
+impl From<Abi> for solidity::Abi {
+    fn from(abi: Abi) -> Self {
+        match abi {
+            Abi::Reverting => Self::Reverting,
+            Abi::Snarkjs => Self::Snarkjs,
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -159,7 +187,7 @@ pub(crate) enum Groth16 {
     Prove(keys::CircomProve),
     /// Verify a proof; exit code 1 if it is invalid
     Verify {
-        /// Verification key, a JSON file
+        /// Verification key: a JSON file, or the .zkey
         vkey: PathBuf,
         /// Public inputs, such as public.json
         public: PathBuf,

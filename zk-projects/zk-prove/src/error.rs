@@ -45,6 +45,19 @@ pub(crate) enum CliError {
         path: PathBuf,
         error: Box<dyn Error + Send + Sync>,
     },
+    #[error("{} contains {found}, but the command needs {expected}: {advice}", path.display())]
+    WrongKind {
+        path: PathBuf,
+        found: &'static str,
+        expected: &'static str,
+        advice: String,
+    },
+    #[error("{} is a key for `{found}`, not for `{expected}`: correct or omit --statement", path.display())]
+    OtherStatement {
+        path: PathBuf,
+        found: String,
+        expected: String,
+    },
     #[error("input: {0}")]
     Input(#[from] InputError),
     #[error(transparent)]

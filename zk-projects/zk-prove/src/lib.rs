@@ -15,7 +15,7 @@
 //! ```text
 //!   args: command line      commands: one module for each group       statements: what can be proved, by name
 //!   output: text or JSON    paths: files                              error: errors with their remedies
-//!   prover: a statement with its loaded key
+//!   prover: a statement with its loaded key                           formats: the files of circom and snarkjs
 //!   devnet: a directory with a local EVM, contracts and keys          apps: the applications in it      demo: all of them
 //!   stores: the locations of the applications' data
 //! ```
@@ -26,6 +26,7 @@ mod commands;
 mod demo;
 mod devnet;
 mod error;
+mod formats;
 mod output;
 mod paths;
 mod progress;

@@ -23,6 +23,11 @@ pub(crate) fn read(path: &Path) -> Result<Vec<u8>, CliError> {
 /// Maps a file into memory, so that only the used parts of a large file are read.
 pub(crate) fn map(path: &Path) -> Result<Mmap, CliError> {
     let file = File::open(path).map_err(CliError::io("read", path))?;
+    if path.is_dir() {
+        return Err(CliError::io("read", path)(
+            io::ErrorKind::IsADirectory.into(),
+        ));
+    }
     // SAFETY: this program never writes to the mapping, and readers copy the bytes that they check. If another process changes the file
     // meanwhile, numbers can be wrong, which the checks on the copies detect. If another process truncates the file, this process is
     // killed.
@@ -50,14 +55,16 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
 }
 
 /// Writes a file atomically. The closure `fill` writes the content.
-pub(crate) fn write_with(
+pub(crate) fn write_with<T>(
     path: &Path,
-    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<(), CliError>,
-) -> Result<(), CliError> {
+    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     let beside = unfinished(path);
     let filled = fill_file(&beside, fill);
-    let named =
-        filled.and_then(|()| fs::rename(&beside, path).map_err(CliError::io("rename to", path)));
+    let named = filled.and_then(|result| {
+        fs::rename(&beside, path).map_err(CliError::io("rename to", path))?;
+        Ok(result)
+    });
     if named.is_err() {
         // Ignore an error here: the first error is more useful for the user.
         let _ = fs::remove_file(&beside);
@@ -65,10 +72,10 @@ pub(crate) fn write_with(
     named
 }
 
-fn fill_file(
+fn fill_file<T>(
     path: &Path,
-    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<(), CliError>,
-) -> Result<(), CliError> {
+    fill: impl FnOnce(&mut io::BufWriter<&File>) -> Result<T, CliError>,
+) -> Result<T, CliError> {
     // A process that was killed may have left an incomplete file with this name.
     if let Err(error) = fs::remove_file(path)
         && error.kind() != io::ErrorKind::NotFound
@@ -79,10 +86,11 @@ fn fill_file(
     options.write(true).create_new(true);
     let file = options.open(path).map_err(CliError::io("create", path))?;
     let mut writer = io::BufWriter::with_capacity(1 << 18, &file);
-    fill(&mut writer)?;
+    let result = fill(&mut writer)?;
     writer.flush().map_err(CliError::io("write", path))?;
     drop(writer);
-    file.sync_all().map_err(CliError::io("sync", path))
+    file.sync_all().map_err(CliError::io("sync", path))?;
+    Ok(result)
 }
 
 fn unfinished(path: &Path) -> PathBuf {

@@ -9,14 +9,9 @@ use ptau::ceremony::Progress;
 pub(crate) struct Bar(ProgressBar);
 
 impl Bar {
-    /// Creates a bar on standard error, if that is a terminal.
+    /// Creates a bar on standard error, if that is a terminal. It shows the elapsed time until the first report.
     pub(crate) fn new() -> Self {
-        let bar = ProgressBar::with_draw_target(None, ProgressDrawTarget::stderr_with_hz(5));
-        let style = ProgressStyle::with_template("{msg} {wide_bar} {percent} % {eta}")
-            .expect("the template names fields that exist");
-        bar.set_style(style);
-        bar.enable_steady_tick(Duration::from_millis(200));
-        Self(bar)
+        Self::spinner("working")
     }
 
     /// Shows the name of a step whose length is unknown, and the time since its start.
@@ -33,6 +28,11 @@ impl Bar {
 
 impl Progress for Bar {
     fn report(&self, step: &'static str, done: u64, total: u64) {
+        if self.0.length().is_none() {
+            let style = ProgressStyle::with_template("{msg} {wide_bar} {percent} % {elapsed}");
+            self.0
+                .set_style(style.expect("the template names fields that exist"));
+        }
         self.0.set_message(step);
         self.0.set_length(total);
         self.0.set_position(done);

@@ -4,6 +4,8 @@
 
 #[path = "cli/circom.rs"]
 mod circom;
+#[path = "cli/walkthroughs.rs"]
+mod walkthroughs;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;

@@ -4,17 +4,20 @@
 //! { "root": "1234", "secret": -1, "path": [["1", "2"], ["3", "4"]] }
 //! ```
 //!
-//! A number is a decimal string or a JSON integer below 2^64; a minus sign makes it `r` minus the number. A number that is not below r is
-//! refused, while snarkjs reduces it. Lists are flattened in order. A repeated name is refused.
+//! A number is a decimal string, a hexadecimal string after `0x`, a JSON integer below 2^64, `true` or `false`; a minus sign makes it `r`
+//! minus the number. A number that is not below r is refused, while snarkjs reduces it. Lists are flattened in order. A repeated name is
+//! refused.
+//!
+//! A bus is an object, or a list of its numbers. The fields of an object become signals with names such as `points[1].x`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 use ark_bn254::Fr;
-use serde::de::{Deserialize, Deserializer, Error, MapAccess, SeqAccess, Visitor};
-use zeroize::{Zeroize, ZeroizeOnDrop};
+use serde::de::{Deserialize, DeserializeSeed, Deserializer, Error, MapAccess, SeqAccess, Visitor};
+use zeroize::Zeroize;
 
-use proof::field_text::parse_decimal;
+use proof::field_text::{parse, parse_decimal};
 use proof::files::json::{JsonError, read_document};
 
 /// The values of a circuit's input signals, by name. Wiped when dropped.
@@ -75,73 +78,138 @@ impl<'de> Visitor<'de> for Signals {
         out.write_str("an object of signals")
     }
 
-    fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Inputs, A::Error> {
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Inputs, A::Error> {
         let mut inputs = Inputs(BTreeMap::new());
-        while let Some(name) = map.next_key::<String>()? {
-            let mut values: Values = map.next_value()?;
-            if inputs.0.contains_key(&name) {
-                return Err(A::Error::custom(format!("the signal {name} occurs twice")));
-            }
-            inputs.0.insert(name, std::mem::take(&mut values.0));
-        }
+        read_fields(map, "", &mut inputs)?;
         Ok(inputs)
     }
 }
 
-/// A number, or all numbers of nested lists in order. Wiped when dropped, so that an error later in the file leaves no copies behind.
-#[derive(ZeroizeOnDrop)]
-struct Values(Vec<Fr>);
-
-impl Values {
-    /// Appends the numbers of `more`. Grows the vector by hand, so that the old allocation is wiped.
-    fn append(&mut self, mut more: Self) {
-        let length = self.0.len() + more.0.len();
-        if length > self.0.capacity() {
-            let mut larger = Vec::with_capacity(length.max(2 * self.0.len()));
-            larger.extend_from_slice(&self.0);
-            self.0.zeroize();
-            self.0 = larger;
+/// Adds the fields of an object to `inputs`. Their names begin with `prefix`.
+fn read_fields<'de, A: MapAccess<'de>>(
+    mut map: A,
+    prefix: &str,
+    inputs: &mut Inputs,
+) -> Result<(), A::Error> {
+    let mut seen = BTreeSet::new();
+    while let Some(field) = map.next_key::<String>()? {
+        let signal = &format!("{prefix}{field}");
+        if !seen.insert(field) {
+            return Err(A::Error::custom(format!(
+                "the signal {signal} occurs twice"
+            )));
         }
-        self.0.append(&mut more.0);
+        let indexes = &mut Vec::new();
+        map.next_value_seed(Value {
+            signal,
+            indexes,
+            inputs,
+        })?;
+    }
+    Ok(())
+}
+
+/// A place in the document. Its numbers are appended to a signal of `inputs`.
+struct Value<'a> {
+    signal: &'a str,
+    /// The position in the signal's nested lists.
+    indexes: &'a mut Vec<usize>,
+    inputs: &'a mut Inputs,
+}
+
+impl Value<'_> {
+    /// Appends a number. Grows the vector by hand, so that the old allocation is wiped.
+    fn push(self, number: Fr) {
+        let values = self.inputs.0.entry(self.signal.to_owned()).or_default();
+        if values.len() == values.capacity() {
+            let mut larger = Vec::with_capacity(2 * values.len() + 1);
+            larger.extend_from_slice(values);
+            values.zeroize();
+            *values = larger;
+        }
+        values.push(number);
     }
 }
 
-impl<'de> Deserialize<'de> for Values {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(Numbers)
+impl<'de> DeserializeSeed<'de> for Value<'_> {
+    type Value = ();
+
+    fn deserialize<D: Deserializer<'de>>(self, deserializer: D) -> Result<(), D::Error> {
+        deserializer.deserialize_any(self)
     }
 }
 
-struct Numbers;
-
-impl<'de> Visitor<'de> for Numbers {
-    type Value = Values;
+impl<'de> Visitor<'de> for Value<'_> {
+    type Value = ();
 
     fn expecting(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str("an integer (as a string if it is not below 2^64) or a list of them")
+        out.write_str("an integer (as a string if it is not below 2^64), a list or an object")
     }
 
-    fn visit_u64<E: Error>(self, number: u64) -> Result<Values, E> {
-        Ok(Values(vec![Fr::from(number)]))
+    fn visit_bool<E: Error>(self, bit: bool) -> Result<(), E> {
+        self.visit_u64(bit.into())
     }
 
-    fn visit_i64<E: Error>(self, number: i64) -> Result<Values, E> {
-        Ok(Values(vec![Fr::from(number)]))
+    fn visit_u64<E: Error>(self, number: u64) -> Result<(), E> {
+        self.push(Fr::from(number));
+        Ok(())
     }
 
-    fn visit_str<E: Error>(self, text: &str) -> Result<Values, E> {
-        let number = match text.strip_prefix('-') {
-            Some(digits) => parse_decimal(digits).map(|number: Fr| -number),
-            None => parse_decimal(text),
+    fn visit_i64<E: Error>(self, number: i64) -> Result<(), E> {
+        self.push(Fr::from(number));
+        Ok(())
+    }
+
+    fn visit_str<E: Error>(self, text: &str) -> Result<(), E> {
+        let digits = text.strip_prefix('-').unwrap_or(text);
+        let number: Result<Fr, _> = match digits.trim_start_matches('0') {
+            _ if digits.starts_with("0x") => parse(digits),
+            "" if !digits.is_empty() => parse_decimal("0"),
+            without_zeros => parse_decimal(without_zeros),
         };
-        Ok(Values(vec![number.map_err(E::custom)?]))
+        let number = number.map_err(E::custom)?;
+        self.push(if digits.len() < text.len() {
+            -number
+        } else {
+            number
+        });
+        Ok(())
     }
 
-    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Values, A::Error> {
-        let mut all = Values(Vec::new());
-        while let Some(values) = items.next_element()? {
-            all.append(values);
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<(), A::Error> {
+        let Self {
+            signal,
+            indexes,
+            inputs,
+        } = self;
+        for index in 0.. {
+            indexes.push(index);
+            let item = items.next_element_seed(Value {
+                signal,
+                indexes,
+                inputs,
+            })?;
+            indexes.pop();
+            if item.is_none() {
+                if index == 0 {
+                    inputs.0.entry(signal.to_owned()).or_default();
+                }
+                break;
+            }
         }
-        Ok(all)
+        Ok(())
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<(), A::Error> {
+        let indexes: Vec<_> = self
+            .indexes
+            .iter()
+            .map(|index| format!("[{index}]"))
+            .collect();
+        read_fields(
+            map,
+            &format!("{}{}.", self.signal, indexes.concat()),
+            self.inputs,
+        )
     }
 }

@@ -7,7 +7,7 @@ use ark_ff::Field;
 use super::*;
 use proof::files::{r1cs, wtns};
 
-fn golden(file: &str) -> Vec<u8> {
+pub(crate) fn golden(file: &str) -> Vec<u8> {
     let path = format!("../../proof/tests/golden/ranges/{file}");
     fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
 }
@@ -108,10 +108,10 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
     };
     says(r#"{"a":"8765x"}"#, "a", "not a number");
     says(r#"{"a":[1,["8765x"]]}"#, "a[1][0]", "not a number");
-    says(r#"{"a":"08765"}"#, "a", "not a number");
+    says(r#"{"a":"00x8765"}"#, "a", "not a number");
     says(r#"{"a":"--8765"}"#, "a", "not a number");
     says(r#"{"a":8765.5}"#, "a", "expected an integer");
-    says(r#"{"a":{"b":8765}}"#, "a", "expected an integer");
+    says(r#"{"a":{"b":"8765x"}}"#, "a.b", "not a number");
     says(r#"{"a":null}"#, "a", "expected an integer");
     says(
         r#"{"a":87650000000000000000000}"#,
@@ -122,6 +122,24 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
     says("[8765]", ".", "expected an object of signals");
     let r = BigInt::<4>::to_string(&Fr::MODULUS);
     says(&format!(r#"{{"a":"{r}"}}"#), "a", "not below");
+}
+
+#[test]
+fn numbers_are_read_in_the_notations_of_snarkjs() {
+    let inputs =
+        read_inputs(br#"{"a":["0x1F","-0x2","007","00",true,false]}"#).expect("well formed");
+    let expected = [("a".to_owned(), [31, -2, 7, 0, 1, 0].map(Fr::from).to_vec())];
+    assert_eq!(inputs, expected.into_iter().collect());
+}
+
+#[test]
+fn fields_of_buses_get_the_names_that_circom_expects() {
+    let document = br#"{"p":{"x":1,"q":{"v":[2,3]}},"l":[[{"x":4},{"x":5}]]}"#;
+    let inputs = read_inputs(document).expect("well formed");
+    assert_eq!(
+        format!("{inputs:?}"),
+        r#"{"l[0][0].x": 1, "l[0][1].x": 1, "p.q.v": 2, "p.x": 1}"#
+    );
 }
 
 #[test]

@@ -181,8 +181,7 @@ impl KeyDirectory {
     ) -> Result<Manifest, KeyDirectoryError> {
         self.refuse_existing()?;
         let path = self.zkey_path(&circuit.name);
-        key.check().map_err(invalid(&path))?;
-        check_fits(key, &circuit.r1cs, &path)?;
+        circuit.check_key(key, &path)?;
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(failed(&path))?;
@@ -289,6 +288,18 @@ fn list(inputs: &[ManifestInput]) -> String {
         .map(|input| format!("{} ({})", input.name, input.range))
         .collect();
     inputs.join(", ")
+}
+
+impl Circuit {
+    /// Checks that a key was created for these constraints, as far as the key shows them. `path` is the key's file, for errors.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
+    pub fn check_key(&self, key: &ProvingKey, path: &Path) -> Result<(), KeyDirectoryError> {
+        key.check().map_err(invalid(path))?;
+        check_fits(key, &self.r1cs, path)
+    }
 }
 
 /// Checks that the matrices A and B of a key are those of the constraints.

@@ -145,7 +145,7 @@ pub struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    fn new(file: &'static str, bytes: &'a [u8], position: usize) -> Self {
+    pub(crate) fn new(file: &'static str, bytes: &'a [u8], position: usize) -> Self {
         Self {
             file,
             bytes,

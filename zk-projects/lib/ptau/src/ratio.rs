@@ -1,8 +1,8 @@
-//! Compares the ratios of pairs of points by a pairing.
+//! Compares the ratios of pairs of points by a pairing, and finds ratios that anyone can guess.
 
 use ark_bn254::{Bn254, Fr, G1Affine, G2Affine};
-use ark_ec::AffineRepr;
 use ark_ec::pairing::Pairing;
+use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{UniformRand, Zero};
 use ark_std::rand::{CryptoRng, RngCore};
 
@@ -16,6 +16,24 @@ pub fn same_ratio(g1: (G1Affine, G1Affine), g2: (G2Affine, G2Affine)) -> bool {
         return false;
     }
     Bn254::multi_pairing([g1.0, -g1.1], [g2.1, g2.0]).is_zero()
+}
+
+/// Largest numerator and denominator that [`have_small_ratio`] tries.
+const SMALL: usize = 16;
+
+/// Returns whether `a p = b q` or `a p = -b q` for integers a and b from 1 to 16. Then the ratio of two secrets is publicly known.
+///
+/// This finds mistakes and simple tricks. It cannot show that a secret is unknown.
+#[must_use]
+pub fn have_small_ratio<P: AffineRepr>(p: P, q: P) -> bool {
+    let multiples = |point: P| {
+        std::iter::successors(Some(point.into_group()), move |sum| Some(*sum + point)).take(SMALL)
+    };
+    let all: Vec<P::Group> = multiples(p).chain(multiples(q)).collect();
+    let all = P::Group::normalize_batch(&all);
+    let (of_p, of_q) = all.split_at(SMALL);
+    of_p.iter()
+        .any(|one| of_q.iter().any(|other| one.x() == other.x()))
 }
 
 /// Draws the factors of a random linear combination. If an attacker cannot predict the factors, invalid points are accepted with a

@@ -31,6 +31,14 @@ pub enum Source {
     },
 }
 
+impl Source {
+    /// Returns whether the secret comes from a beacon, so that anyone can compute it.
+    #[must_use]
+    pub fn is_beacon(&self) -> bool {
+        matches!(self, Self::Beacon { .. })
+    }
+}
+
 /// Size of a Blake2b-512 hash in bytes.
 pub const HASH_BYTES: usize = 64;
 

@@ -1,7 +1,8 @@
 //! snarkjs' JSON: `proof.json`, `public.json`, `verification_key.json`.
 //!
 //! They are written byte for byte as snarkjs writes them, and read strictly: numbers are decimal strings below their modulus, points are on
-//! their curve and in the subgroup, no field is missing, unknown or repeated, and protocol and curve are `groth16` and `bn128`. Errors name
+//! their curve and in the subgroup, no field is unknown or repeated, and protocol and curve are `groth16` and `bn128`. The fields that the
+//! verifier does not need may be missing, as in the files of rapidsnark: `protocol`, `curve`, `nPublic` and `vk_alphabeta_12`. Errors name
 //! the kind of the file and the field, and never contain a value.
 //!
 //! A point is `[x, y, "1"]`, or `["0", "1", "0"]` for the identity; in G2 each of the three is a pair.
@@ -164,8 +165,8 @@ struct ProofDocument {
     pi_a: Json<G1Affine>,
     pi_b: Json<G2Affine>,
     pi_c: Json<G1Affine>,
-    protocol: Protocol,
-    curve: Curve,
+    protocol: Option<Protocol>,
+    curve: Option<Curve>,
 }
 
 /// Reads the content of `proof.json`.
@@ -189,8 +190,8 @@ pub fn write_proof(proof: &Proof) -> String {
         pi_a: Json(proof.a),
         pi_b: Json(proof.b),
         pi_c: Json(proof.c),
-        protocol: Protocol::Groth16,
-        curve: Curve::Bn254,
+        protocol: Some(Protocol::Groth16),
+        curve: Some(Curve::Bn254),
     })
 }
 
@@ -217,15 +218,15 @@ type Target = [[[Strict<Fq>; 2]; 3]; 2];
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct KeyDocument {
-    protocol: Protocol,
-    curve: Curve,
+    protocol: Option<Protocol>,
+    curve: Option<Curve>,
     #[serde(rename = "nPublic")]
-    public: usize,
+    public: Option<usize>,
     vk_alpha_1: Json<G1Affine>,
     vk_beta_2: Json<G2Affine>,
     vk_gamma_2: Json<G2Affine>,
     vk_delta_2: Json<G2Affine>,
-    vk_alphabeta_12: Target,
+    vk_alphabeta_12: Option<Target>,
     #[serde(rename = "IC")]
     ic: Vec<Json<G1Affine>>,
 }
@@ -243,15 +244,21 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
         field: field.to_owned(),
         problem,
     };
-    if document.ic.len().checked_sub(1) != Some(document.public) {
+    let public = document
+        .public
+        .unwrap_or(document.ic.len().saturating_sub(1));
+    if document.ic.len().checked_sub(1) != Some(public) {
         let problem = format!(
             "found {} points for {} public inputs; expected one point per input, plus one",
             document.ic.len(),
-            document.public
+            public
         );
         return Err(error("IC", problem));
     }
-    if document.vk_alphabeta_12 != alpha_beta(document.vk_alpha_1.0, document.vk_beta_2.0) {
+    if document
+        .vk_alphabeta_12
+        .is_some_and(|found| found != alpha_beta(document.vk_alpha_1.0, document.vk_beta_2.0))
+    {
         return Err(error(
             "vk_alphabeta_12",
             "not the pairing of vk_alpha_1 and vk_beta_2".to_owned(),
@@ -274,14 +281,14 @@ pub fn read_verifying_key(bytes: &[u8]) -> Result<VerifyingKey, JsonError> {
 pub fn write_verifying_key(key: &VerifyingKey) -> Result<String, KeyError> {
     key.check()?;
     Ok(write_document(&KeyDocument {
-        protocol: Protocol::Groth16,
-        curve: Curve::Bn254,
-        public: key.public(),
+        protocol: Some(Protocol::Groth16),
+        curve: Some(Curve::Bn254),
+        public: Some(key.public()),
         vk_alpha_1: Json(key.alpha_g1),
         vk_beta_2: Json(key.beta_g2),
         vk_gamma_2: Json(key.gamma_g2),
         vk_delta_2: Json(key.delta_g2),
-        vk_alphabeta_12: alpha_beta(key.alpha_g1, key.beta_g2),
+        vk_alphabeta_12: Some(alpha_beta(key.alpha_g1, key.beta_g2)),
         ic: key.ic.iter().copied().map(Json).collect(),
     }))
 }

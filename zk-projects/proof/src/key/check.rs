@@ -10,6 +10,7 @@
 //! | alpha, beta, gamma, delta or an input's point is the identity | a term of the equation is missing; such an input can be changed at
 //! will |
 //! | alpha, beta or delta is the group's generator | the secret is 1, as in powers of tau without a contribution |
+//! | beta, gamma, delta or the generator is a small multiple of another one, such as delta = -gamma | anyone can merge two terms of the equation, and forge as above |
 //! | beta or delta not the same in G1 and G2 | proofs would not verify, or would reveal the witness |
 //! | a proving key has no recorded contribution | delta is public |
 //! | lengths, rows or wires that do not fit together | the prover's result would be meaningless |
@@ -26,6 +27,7 @@ use ark_ff::One;
 
 use super::{Coefficient, MatrixName, ProvingKey, VerifyingKey};
 use bn254::curve::{EncodingError, Point};
+use ptau::ratio::have_small_ratio;
 
 /// Reasons why a key is unsafe or malformed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -46,9 +48,14 @@ pub enum KeyError {
     /// An element is the identity, which is not allowed.
     #[error("{0} is the identity element of its group")]
     Identity(Element),
-    /// An element is the generator: its secret is 1.
-    #[error("{0} is the generator of its group, so its secret value is 1 and publicly known")]
+    /// An element is the generator or a small multiple of it.
+    #[error(
+        "{0} is the generator of its group or a small multiple of it, so its secret value is publicly known"
+    )]
     KnownSecret(Element),
+    /// One element is a small multiple of another.
+    #[error("{0} is a small multiple of {1}, so anyone can forge proofs with this key")]
+    RelatedSecrets(Element, Element),
     /// An element is not on its curve or not in the subgroup.
     #[error("{element}: {error}")]
     Point {
@@ -145,19 +152,29 @@ impl VerifyingKey {
         if self.gamma_g2 == self.delta_g2 {
             return Err(KeyError::GammaEqualsDelta);
         }
-        // In every key of snarkjs, gamma is the generator. That is safe as long as delta is different.
-        let generators = [
-            (self.alpha_g1 == G1Affine::generator(), Element::Alpha),
-            (self.beta_g2 == G2Affine::generator(), Element::Beta),
-            (self.delta_g2 == G2Affine::generator(), Element::Delta),
-        ];
-        match generators
-            .into_iter()
-            .find(|(is_generator, _)| *is_generator)
-        {
-            Some((_, element)) => Err(KeyError::KnownSecret(element)),
-            None => Ok(()),
+        self.check_ratios()
+    }
+
+    /// Refuses secrets and ratios of secrets that anyone can guess.
+    fn check_ratios(&self) -> Result<(), KeyError> {
+        if have_small_ratio(self.alpha_g1, G1Affine::generator()) {
+            return Err(KeyError::KnownSecret(Element::Alpha));
         }
+        let beta = (self.beta_g2, Element::Beta);
+        let gamma = (self.gamma_g2, Element::Gamma);
+        let delta = (self.delta_g2, Element::Delta);
+        // In every key of snarkjs, gamma is the generator. That is safe as long as beta and delta are unknown.
+        for (point, element) in [beta, delta] {
+            if have_small_ratio(point, G2Affine::generator()) {
+                return Err(KeyError::KnownSecret(element));
+            }
+        }
+        for (one, other) in [(delta, gamma), (beta, gamma), (beta, delta)] {
+            if have_small_ratio(one.0, other.0) {
+                return Err(KeyError::RelatedSecrets(one.1, other.1));
+            }
+        }
+        Ok(())
     }
 }
 

@@ -41,7 +41,9 @@ use bn254::msm::{self, MsmTerm, SignedDigits, best_window};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProveError {
     /// The witness has a different number of wires than the key.
-    #[error("the witness has {found} values, but the key's circuit has {expected} wires")]
+    #[error(
+        "the witness has {found} values, but the key's circuit has {expected} wires: create the key and the witness from the same compilation of the circuit"
+    )]
     Wires {
         /// Number of values in the witness.
         found: usize,

@@ -83,6 +83,23 @@ pub fn hashed_powers(domain: usize) -> usize {
     if domain > 1 << 14 { domain } else { domain - 1 }
 }
 
+/// Checks that powers of tau are large enough for a circuit and prepared. Returns log2 of the size of the circuit's domain.
+///
+/// # Errors
+///
+/// The errors of [`domain_log2`], [`SetupError::PowersTooSmall`], [`SetupError::NotPrepared`].
+pub fn check_powers(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<u32, SetupError> {
+    let (needed, found) = (domain_log2(r1cs)?, ptau.power());
+    // The size comes first, so that the user does not prepare a file that is too small.
+    if found < needed {
+        return Err(SetupError::PowersTooSmall { needed, found });
+    }
+    if !ptau.is_prepared() {
+        return Err(SetupError::NotPrepared);
+    }
+    Ok(needed)
+}
+
 /// Returns the key of a circuit before any contribution, from prepared powers of tau. Never use this key for proofs: anyone can forge them
 /// (bug class Z1 in `docs/security.md`).
 ///
@@ -91,34 +108,40 @@ pub fn hashed_powers(domain: usize) -> usize {
 /// The errors of [`domain_log2`], [`SetupError::NotPrepared`], [`SetupError::PowersTooSmall`], and [`SetupError::File`] for a point that is
 /// not on its curve.
 pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupError> {
-    let log2 = domain_log2(r1cs)?;
+    let log2 = check_powers(r1cs, ptau)?;
     let domain = 1 << log2;
-    let hashed = hashed_powers(domain);
-    if !ptau.is_prepared() {
-        return Err(SetupError::NotPrepared);
-    }
-    // The circuit hash needs the powers of tau up to tau^(domain + hashed - 1).
-    if domain + hashed > List::TauG1.powers(ptau.power()) {
-        let needed = log2 + u32::from(hashed == domain);
-        let found = ptau.power();
-        return Err(SetupError::PowersTooSmall { needed, found });
-    }
     let double: Vec<G1Affine> = ptau.lagrange(List::TauG1, log2 + 1)?;
-    let low: Vec<G1Affine> = ptau.points(List::TauG1, 0, hashed)?;
-    let high: Vec<G1Affine> = ptau.points(List::TauG1, domain, hashed)?;
-    let vanishing = high.par_iter().zip(&low).map(|(high, low)| *high - low);
     let basis = Basis {
         tau_g1: ptau.lagrange(List::TauG1, log2)?,
         tau_g2: ptau.lagrange(List::TauG2, log2)?,
         alpha_tau_g1: ptau.lagrange(List::AlphaTauG1, log2)?,
         beta_tau_g1: ptau.lagrange(List::BetaTauG1, log2)?,
         odd_g1: double.into_iter().skip(1).step_by(2).collect(),
-        vanishing_g1: G1Projective::normalize_batch(&vanishing.collect::<Vec<_>>()),
+        vanishing_g1: vanishing_points(ptau, domain)?,
         alpha_g1: ptau.points(List::AlphaTauG1, 0, 1)?[0],
         beta_g1: ptau.points(List::BetaTauG1, 0, 1)?[0],
         beta_g2: ptau.beta_g2()?,
     };
     initial_key(r1cs, &basis)
+}
+
+/// Returns the points `tau^i (tau^domain - 1)` that the circuit hash covers.
+fn vanishing_points(ptau: &Ptau<'_>, domain: usize) -> Result<Vec<G1Affine>, SetupError> {
+    let hashed = hashed_powers(domain);
+    let available = hashed.min(List::TauG1.powers(ptau.power()) - domain);
+    let low: Vec<G1Affine> = ptau.points(List::TauG1, 0, hashed)?;
+    let high: Vec<G1Affine> = ptau.points(List::TauG1, domain, available)?;
+    let differences: Vec<_> = high
+        .par_iter()
+        .zip(&low)
+        .map(|(high, low)| *high - low)
+        .collect();
+    let mut points = G1Projective::normalize_batch(&differences);
+    points.extend(
+        low.get(available)
+            .map(|low| super::overread::difference(ptau.power(), *low)),
+    );
+    Ok(points)
 }
 
 /// Returns the key before any contribution: gamma and delta are the generators. Never use this key for proofs: anyone can forge them (bug

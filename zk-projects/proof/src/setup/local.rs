@@ -39,13 +39,16 @@ pub fn insecure_setup<R: RngCore + CryptoRng>(
     Ok(key)
 }
 
-/// Returns whether the only contribution of a key is that of a local setup.
+/// Returns whether a key's records show that one person, or everyone, can forge proofs with it.
+///
+/// This is true for a key of a local setup, also after more contributions: they change delta, but not tau, alpha and beta. It is also true
+/// if all contributions are beacons.
 #[must_use]
 pub fn is_insecure(key: &ProvingKey) -> bool {
     let is_ours = |source: &Source| matches!(source, Source::Person { name: Some(name) } if name == CONTRIBUTOR);
     let contributions = &key.ceremony.contributions;
-    let all_ours = contributions.iter().all(|one| is_ours(&one.source));
-    all_ours && !contributions.is_empty()
+    contributions.iter().any(|one| is_ours(&one.source))
+        || contributions.iter().all(|one| one.source.is_beacon())
 }
 
 fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr) -> Basis<Known, Known> {

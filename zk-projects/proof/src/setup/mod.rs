@@ -30,6 +30,7 @@ mod basis;
 pub mod circuit;
 pub mod contribute;
 mod local;
+mod overread;
 pub mod verify;
 
 use ptau::binary::FormatError;
@@ -57,7 +58,9 @@ pub enum SetupError {
     #[error("the powers of tau are not prepared for phase 2: run `zk-prove ptau prepare` first")]
     NotPrepared,
     /// There are fewer powers of tau than the circuit needs.
-    #[error("the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}")]
+    #[error(
+        "the circuit needs powers of tau of size 2^{needed}, but the file has only 2^{found}: use a larger file, or begin one with `zk-prove ptau new {needed} FILE`"
+    )]
     PowersTooSmall {
         /// log2 of the size that the circuit needs.
         needed: u32,

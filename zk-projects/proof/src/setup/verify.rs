@@ -33,6 +33,7 @@ use crate::r1cs::R1cs;
 use bn254::curve::Point;
 use bn254::msm::msm;
 use ptau::ceremony::{CeremonyError, Progress, beacon_secrets};
+use ptau::powers::{InvalidPowers, check_secrets};
 use ptau::ratio::{same_ratio, weights};
 use ptau::source::Source;
 use ptau::{Ptau, random};
@@ -46,6 +47,14 @@ pub enum InvalidKey {
     /// The key has no contribution: anyone can forge proofs.
     #[error("the key has no contribution: delta is public, and anyone can forge proofs")]
     NoContribution,
+    /// All contributions are beacons, whose secrets are public.
+    #[error(
+        "the key contains only beacons: delta is public, and anyone can forge proofs; add a contribution"
+    )]
+    OnlyBeacons,
+    /// Anyone can compute the secrets of the powers of tau.
+    #[error(transparent)]
+    Powers(#[from] InvalidPowers),
     /// The key is for another circuit or for other powers of tau, or it was changed. Contains the name of the first part that differs.
     #[error("{0} does not match the circuit and the powers of tau")]
     Differs(&'static str),
@@ -110,6 +119,8 @@ pub fn verify<R: RngCore + CryptoRng>(
     if key.ceremony.contributions.is_empty() {
         return Err(InvalidKey::NoContribution);
     }
+    let domain_log2 = circuit::check_powers(r1cs, ptau)?;
+    check_secrets(ptau, domain_log2)?;
     // Check the contributions first, because that is fast.
     let delta_g1 = contributions_hold(key, progress)?;
     if key.delta_g1 != delta_g1 {
@@ -134,6 +145,14 @@ pub fn verify<R: RngCore + CryptoRng>(
         }
     }
     progress.report(step, 3, 3);
+    if key
+        .ceremony
+        .contributions
+        .iter()
+        .all(|one| one.source.is_beacon())
+    {
+        return Err(InvalidKey::OnlyBeacons);
+    }
     Ok(())
 }
 

@@ -14,11 +14,14 @@
 //! - checks the result of every call to a precompile, and the length of the pairing's result: on a chain without the precompile, the call
 //!   goes to an empty account and succeeds;
 //! - returns no value: it reverts unless the proof is valid, so that a caller cannot forget to check the result.
+//!   [`Abi::Snarkjs`] returns a `bool` instead, for existing callers.
 //!
 //! The precompiles check that coordinates are below q and points on the curve and, in G2, in the subgroup. A key with gamma = delta
 //! or with a point at infinity is not exported, because anyone could forge proofs for it.
 //!
 //! # Limits
+//!
+//! Each public input adds at least 64 bytes of code, so Ethereum's limit of 24,576 bytes allows about 330 inputs.
 //!
 //! This module cannot find out how a key was created. If the key is marked as an insecure development key, the contract says so
 //! ([`Origin`]). Anyone can turn a proof into another proof of the same inputs, so callers must identify a proof by a nullifier, never by
@@ -67,10 +70,20 @@ pub fn origin_word(origin: Origin) -> Word {
     let name: &[u8] = match origin {
         Origin::Insecure => b"local setup, for demonstrations",
         Origin::Ceremony => b"ceremony with contributions",
+        Origin::Unknown => b"unknown origin",
     };
     let mut word = [0; 32];
     word[..name.len()].copy_from_slice(name);
     word
+}
+
+/// The interface of a verifier contract.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Abi {
+    /// `verify(proof, inputs...)`, which reverts unless the proof is valid.
+    Reverting,
+    /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs. The caller must check the result.
+    Snarkjs,
 }
 
 /// Reasons why a verifier contract cannot be exported.
@@ -133,6 +146,21 @@ pub fn export(
     contract: &str,
     inputs: &[&str],
 ) -> Result<String, ExportError> {
+    export_as(Abi::Reverting, key, origin, contract, inputs)
+}
+
+/// Returns the source of a verifier contract, as [`export`] does, with the given interface.
+///
+/// # Errors
+///
+/// [`ExportError`].
+pub fn export_as(
+    abi: Abi,
+    key: &VerifyingKey,
+    origin: Origin,
+    contract: &str,
+    inputs: &[&str],
+) -> Result<String, ExportError> {
     let count = key.public();
     if inputs.len() != count {
         return Err(ExportError::Names {
@@ -140,7 +168,7 @@ pub fn export(
             inputs: count,
         });
     }
-    source::render(&words(key, origin)?, contract, inputs)
+    source::render(abi, &words(key, origin)?, contract, inputs)
 }
 
 /// Returns the source that is compiled once for `inputs` public inputs. It contains [`placeholders`] instead of a key's words.
@@ -152,8 +180,13 @@ pub fn export(
 pub fn template(inputs: usize) -> String {
     let names: Vec<String> = (0..inputs).map(|index| format!("input{index}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    source::render(&placeholders(inputs), &format!("Verifier{inputs}"), &names)
-        .expect("the names are identifiers and different")
+    source::render(
+        Abi::Reverting,
+        &placeholders(inputs),
+        &format!("Verifier{inputs}"),
+        &names,
+    )
+    .expect("the names are identifiers and different")
 }
 
 /// Returns placeholders for the words of a key with `inputs` public inputs and for the name of the key's setup. Placeholders are hashes, so
@@ -182,9 +215,20 @@ pub fn proof_words(proof: &Proof) -> [Word; 8] {
 /// Returns the data of a call of `verify`: the function selector, 8 words for the proof, and one word for each public input.
 #[must_use]
 pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
-    let signature = match inputs.len() {
-        count if count > MAX_NAMED => format!("verify(uint256[8],uint256[{count}])"),
-        count => format!("verify(uint256[8]{})", ",uint256".repeat(count)),
+    calldata_as(Abi::Reverting, proof, inputs)
+}
+
+/// Returns the data of a call, as [`calldata`] does, for the given interface. Only the selector differs.
+#[must_use]
+pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
+    let snarkjs = "verifyProof(uint256[2],uint256[2][2],uint256[2]";
+    let signature = match (abi, inputs.len()) {
+        (Abi::Snarkjs, 0) => format!("{snarkjs})"),
+        (Abi::Snarkjs, count) => format!("{snarkjs},uint256[{count}])"),
+        (Abi::Reverting, count) if count > MAX_NAMED => {
+            format!("verify(uint256[8],uint256[{count}])")
+        }
+        (Abi::Reverting, count) => format!("verify(uint256[8]{})", ",uint256".repeat(count)),
     };
     let mut data = Keccak256::digest(signature)[..4].to_vec();
     data.extend(proof_words(proof).concat());

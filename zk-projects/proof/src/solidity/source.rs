@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use ark_bn254::{Fq, Fr};
 use ark_ff::{BigInteger, Field, PrimeField};
 
-use super::{ExportError, FIXED_WORDS, MAX_NAMED, Word};
+use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word};
 
 /// Names of the contract's constants for alpha, beta, gamma and delta.
 const FIXED: [&str; FIXED_WORDS - 2] = [
@@ -28,6 +28,7 @@ int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1
 
 /// Returns the Solidity source of a verifier contract. `words` are the constants in the contract: the key, and how the key was created.
 pub(super) fn render(
+    abi: Abi,
     words: &[Word],
     contract: &str,
     inputs: &[&str],
@@ -40,54 +41,132 @@ pub(super) fn render(
         return Err(ExportError::Name(names[index].clone()));
     }
     let (setup, key) = words.split_last().expect("the setup's name is a word");
+    let in_array = names.len() > MAX_NAMED || (abi == Abi::Snarkjs && !names.is_empty());
+    let named_points = if in_array { 0 } else { names.len() };
     let constants = FIXED.iter().map(|name| (*name).to_owned());
-    let points = (0..=names.len()).flat_map(|i| [format!("IC{i}_X"), format!("IC{i}_Y")]);
+    let points = (0..=named_points).flat_map(|i| [format!("IC{i}_X"), format!("IC{i}_Y")]);
     let constants: Vec<String> = constants.chain(points).collect();
-    let declared = constants
-        .iter()
-        .zip(key)
-        .fold(String::new(), |mut text, (name, word)| {
-            writeln!(text, "    uint256 private constant {name} = {};", hex(word))
-                .expect("a string takes text");
-            text
-        });
+    let declare = |(name, word)| format!("    uint256 private constant {name} = {};\n", hex(word));
+    let declared: String = constants.iter().zip(key).map(declare).collect();
+    let interface = match abi {
+        Abi::Reverting => &REVERTING,
+        Abi::Snarkjs => &SNARKJS,
+    };
+    let inputs = match in_array {
+        true => Inputs::in_array(&names, &key[constants.len()..], &constants, interface),
+        false => Inputs::named(&names, &constants),
+    };
     Ok(TEMPLATE
+        .replace("{notice}", interface.notice)
+        .replace("{errors}", interface.errors)
+        .replace("{selectors}", interface.selectors)
+        .replace("{function}", interface.function)
+        .replace("{proof}", interface.proof)
+        .replace("{verdict}", interface.verdict)
         .replace("{contract}", &contract_name(contract)?)
         .replace("{last}", &hex(&bytes((-Fr::ONE).into_bigint())))
         .replace("{q}", &hex(&bytes(Fq::MODULUS)))
         .replace("{setup}", &hex(setup))
-        .replace("{constants}", &declared)
-        .replace("{documented}", &documented(&names))
-        .replace("{parameters}", &parameters(&names))
-        .replace("{checks}", &checks(&values(&names)))
-        .replace("{sum}", &sum(&values(&names)))
-        .replace("{stored}", &stored(&constants))
-        .replace("{key_bytes}", &format!("{:#x}", 32 * constants.len())))
+        .replace("{constants}", &(declared + &inputs.table))
+        .replace("{documented}", &inputs.documented)
+        .replace("{parameters}", &inputs.parameters)
+        .replace("{load}", inputs.load)
+        .replace("{checks}", &inputs.checks)
+        .replace("{sum}", &inputs.sum)
+        .replace("{hash}", &inputs.hash))
 }
 
-fn parameters(names: &[String]) -> String {
-    match names.len() {
-        count if count > MAX_NAMED => format!(", uint256[{count}] calldata inputs"),
-        _ => names
-            .iter()
-            .map(|name| format!(", uint256 {name}"))
-            .collect(),
+/// The parts of the contract that depend on how the public inputs are passed.
+#[derive(Default)]
+struct Inputs {
+    /// Declaration of the table with the inputs' points.
+    table: String,
+    /// Statements that copy the table to memory.
+    load: &'static str,
+    documented: String,
+    parameters: String,
+    /// Code that checks that each input is below r.
+    checks: String,
+    /// Code that adds each input times its point to the sum.
+    sum: String,
+    /// Code that writes the hash of the key to address 0.
+    hash: String,
+}
+
+impl Inputs {
+    /// Returns code for a few inputs: each has its own argument and constants, and there are no loops.
+    fn named(names: &[String], constants: &[String]) -> Self {
+        let parameter = |name| format!(", uint256 {name}");
+        let add = |(point, name)| {
+            format!(
+                "            mstore(0x1c0, IC{point}_X)
+            mstore(0x1e0, IC{point}_Y)
+            mstore(0x200, {name})
+            ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
+            ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
+"
+            )
+        };
+        let store = |(index, name)| format!("            mstore({:#x}, {name})\n", 32 * index);
+        let stored: String = (0_usize..).zip(constants).map(store).collect();
+        let length = 32 * constants.len();
+        Self {
+            parameters: names.iter().map(parameter).collect(),
+            checks: checks(names),
+            sum: (1_usize..).zip(names).map(add).collect(),
+            hash: format!("{stored}            mstore(0, keccak256(0, {length:#x}))\n"),
+            ..Self::default()
+        }
     }
-}
 
-fn documented(names: &[String]) -> String {
-    match names.len() {
-        count if count > MAX_NAMED => format!("    /// @param inputs {}.\n", names.join(", ")),
-        _ => String::new(),
-    }
-}
-
-/// Returns the assembly expressions that read the inputs.
-fn values(names: &[String]) -> Vec<String> {
-    let element = |index: usize| format!("calldataload(add(inputs, {:#x}))", 32 * index);
-    match names.len() {
-        count if count > MAX_NAMED => (0..count).map(element).collect(),
-        _ => names.to_vec(),
+    /// Returns code for any number of inputs: they are one array, their `points` are one table, and the code has loops.
+    fn in_array(
+        names: &[String],
+        points: &[Word],
+        constants: &[String],
+        interface: &Interface,
+    ) -> Self {
+        let count = names.len();
+        let row = |word| format!("\n        hex\"{}\"", &hex(word)[2..]);
+        let rows: String = points.iter().map(row).collect();
+        let each =
+            format!("            for {{ let i := 0 }} lt(i, {count}) {{ i := add(i, 1) }} {{");
+        let store =
+            |(index, name)| format!("            mstore(add(key, {:#x}), {name})\n", 32 * index);
+        let stored: String = (0_usize..).zip(constants).map(store).collect();
+        let (before, length) = (32 * constants.len(), 32 * (constants.len() + points.len()));
+        Self {
+            table: format!(
+                "    // IC1 to IC{count}: x, then y.\n    bytes private constant IC ={rows};\n"
+            ),
+            load: "        // Copy the table to memory, after the first 0x300 bytes.
+        assembly { mstore(0x40, 0x300) }
+        bytes memory ic = IC;
+",
+            documented: format!("    /// @param inputs {}.\n", names.join(", ")),
+            parameters: format!(", uint256[{count}] calldata inputs"),
+            checks: format!(
+                "{each}
+                if gt(calldataload(add(inputs, shl(5, i))), LAST) {{ {} }}
+            }}
+",
+                interface.not_in_field
+            ),
+            sum: format!(
+                "{each}
+                let point := add(ic, shl(6, i))
+                mstore(0x1c0, mload(add(point, 0x20)))
+                mstore(0x1e0, mload(add(point, 0x40)))
+                mstore(0x200, calldataload(add(inputs, shl(5, i))))
+                ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
+                ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
+            }}
+"
+            ),
+            hash: format!(
+                "            let key := sub(add(ic, 0x20), {before:#x})\n{stored}            mstore(0, keccak256(key, {length:#x}))\n"
+            ),
+        }
     }
 }
 
@@ -109,37 +188,6 @@ fn checks(values: &[String]) -> String {
     }
     text.push_str("                revert(0, 0x24)\n            }\n");
     text
-}
-
-fn sum(values: &[String]) -> String {
-    values
-        .iter()
-        .enumerate()
-        .fold(String::new(), |mut text, (index, value)| {
-            let point = index + 1;
-            write!(
-                text,
-                "            mstore(0x1c0, IC{point}_X)
-            mstore(0x1e0, IC{point}_Y)
-            mstore(0x200, {value})
-            ok := and(ok, staticcall(gas(), 7, 0x1c0, 0x60, 0x1c0, 0x40))
-            ok := and(ok, staticcall(gas(), 6, 0x180, 0x80, 0x180, 0x40))
-"
-            )
-            .expect("a string takes text");
-            text
-        })
-}
-
-fn stored(constants: &[String]) -> String {
-    constants
-        .iter()
-        .enumerate()
-        .fold(String::new(), |mut text, (index, name)| {
-            writeln!(text, "            mstore({:#x}, {name})", 32 * index)
-                .expect("a string takes text");
-            text
-        })
 }
 
 fn hex(word: &Word) -> String {
@@ -199,42 +247,100 @@ fn contract_name(name: &str) -> Result<String, ExportError> {
     Ok(name.to_owned())
 }
 
-const TEMPLATE: &str = "\
-// SPDX-License-Identifier: MIT OR Apache-2.0
-pragma solidity ^0.8.20;
+/// The parts of the contract that depend on its [`Abi`].
+struct Interface {
+    notice: &'static str,
+    errors: &'static str,
+    selectors: &'static str,
+    /// The head of the function that verifies.
+    function: &'static str,
+    /// Code that defines `proof`, the position of the proof in the calldata, unless it is an argument.
+    proof: &'static str,
+    /// Code that ends the call if the input with the index `i` is not below r.
+    not_in_field: &'static str,
+    /// Code that ends the call after the pairing.
+    verdict: &'static str,
+}
 
-/// @title Verifier of Groth16 proofs over BN254 for one key
-/// @notice `verify` returns if the proof is valid for the public inputs and reverts otherwise. `setup` returns how the key was
+const REVERTING: Interface = Interface {
+    notice: "/// @notice `verify` returns if the proof is valid for the public inputs and reverts otherwise. `setup` returns how the key was
 ///         created: a person who created the key alone can forge proofs.
-/// @dev Checks e(-A, B) e(alpha, beta) e(IC0 + sum of input_i IC_i, gamma) e(C, delta) = 1. The precompiles of EIP-196 and EIP-197
-///      refuse coordinates that are not below q and points that are not on the curve or, in G2, not in the subgroup.
-///      Do not use a proof as an identifier: anyone can turn a valid proof into other valid proofs of the same inputs.
-contract {contract} {
-    /// A public input is not below the order r of the group.
+",
+    errors: "    /// A public input is not below the order r of the group.
     error InputNotInField(uint256 index);
     /// A precompile failed: a point of the proof is invalid, or gas ran out.
     error PrecompileFailed();
     /// The points of the proof are valid, but the proof is not valid for the public inputs.
     error ProofRejected();
 
-    /// The largest valid public input: r - 1.
-    uint256 private constant LAST = {last};
-    /// The modulus of the coordinates.
-    uint256 private constant Q = {q};
-    /// Selectors of the errors, padded to 32 bytes.
+",
+    selectors: "    /// Selectors of the errors, padded to 32 bytes.
     uint256 private constant NOT_IN_FIELD = 0x98664c3700000000000000000000000000000000000000000000000000000000;
     uint256 private constant FAILED = 0x84e8169200000000000000000000000000000000000000000000000000000000;
     uint256 private constant REJECTED = 0xc3b0d8cd00000000000000000000000000000000000000000000000000000000;
-    bytes32 private constant SETUP = {setup};
+",
+    function: "    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
+{documented}    function verify(uint256[8] calldata proof{parameters}) external view {
+",
+    proof: "",
+    not_in_field: "mstore(0, NOT_IN_FIELD) mstore(4, i) revert(0, 0x24)",
+    verdict: "            // On a chain without the precompile, the call succeeds but returns no data.
+            if iszero(and(ok, eq(returndatasize(), 0x20))) {
+                mstore(0, FAILED)
+                revert(0, 4)
+            }
+            if iszero(eq(mload(0), 1)) {
+                mstore(0, REJECTED)
+                revert(0, 4)
+            }
+            return(0, 0)
+",
+};
+
+const SNARKJS: Interface = Interface {
+    notice: "/// @notice `verifyProof` has the interface of snarkjs' verifiers. The caller must check its result. `setup` returns how the key was
+///         created: a person who created the key alone can forge proofs.
+",
+    errors: "",
+    selectors: "",
+    function: "    /// Returns true if the proof is valid for the public inputs.
+    /// @param b The imaginary part of each coordinate comes first.
+{documented}    function verifyProof(uint256[2] calldata a, uint256[2][2] calldata b, uint256[2] calldata c{parameters})
+        external view returns (bool)
+    {
+        b; c; // The code reads them through `proof`.
+",
+    proof: "            // The function is external, so b and c follow a in the calldata.
+            let proof := a
+",
+    not_in_field: "mstore(0, 0) return(0, 0x20)",
+    verdict: "            // On a chain without the precompile, the call succeeds but returns no data.
+            mstore(0, and(and(ok, eq(returndatasize(), 0x20)), eq(mload(0), 1)))
+            return(0, 0x20)
+",
+};
+
+const TEMPLATE: &str = "\
+// SPDX-License-Identifier: MIT OR Apache-2.0
+pragma solidity ^0.8.20;
+
+/// @title Verifier of Groth16 proofs over BN254 for one key
+{notice}/// @dev Checks e(-A, B) e(alpha, beta) e(IC0 + sum of input_i IC_i, gamma) e(C, delta) = 1. The precompiles of EIP-196 and EIP-197
+///      refuse coordinates that are not below q and points that are not on the curve or, in G2, not in the subgroup.
+///      Do not use a proof as an identifier: anyone can turn a valid proof into other valid proofs of the same inputs.
+contract {contract} {
+{errors}    /// The largest valid public input: r - 1.
+    uint256 private constant LAST = {last};
+    /// The modulus of the coordinates.
+    uint256 private constant Q = {q};
+{selectors}    bytes32 private constant SETUP = {setup};
 
     // The verification key. X1 and Y1 are imaginary parts, which EIP-197 expects first.
 {constants}
-    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-{documented}    function verify(uint256[8] calldata proof{parameters}) external view {
-        // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
+{function}{load}        // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
-{checks}            let ok := 1
+{proof}{checks}            let ok := 1
             mstore(0x180, IC0_X)
             mstore(0x1a0, IC0_Y)
 {sum}            calldatacopy(0, proof, 0xc0)
@@ -256,24 +362,13 @@ contract {contract} {
             mstore(0x2c0, DELTA_Y1)
             mstore(0x2e0, DELTA_Y0)
             ok := and(ok, staticcall(gas(), 8, 0, 0x300, 0, 0x20))
-            // On a chain without the precompile, the call succeeds but returns no data.
-            if iszero(and(ok, eq(returndatasize(), 0x20))) {
-                mstore(0, FAILED)
-                revert(0, 4)
-            }
-            if iszero(eq(mload(0), 1)) {
-                mstore(0, REJECTED)
-                revert(0, 4)
-            }
-            return(0, 0)
-        }
+{verdict}        }
     }
 
     /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.
     function keyHash() external pure returns (bytes32) {
-        assembly {
-{stored}            mstore(0, keccak256(0, {key_bytes}))
-            return(0, 0x20)
+{load}        assembly {
+{hash}            return(0, 0x20)
         }
     }
 

@@ -87,6 +87,25 @@ fn key_with_gamma_equal_to_delta_is_refused() {
 }
 
 #[test]
+fn key_with_related_secrets_is_refused() {
+    use KeyError::{KnownSecret, RelatedSecrets};
+    let twice = |point: G2Affine| (point + point).into_affine();
+    refused(&KnownSecret(Delta), |key| key.delta_g2 = -key.gamma_g2);
+    refused(&RelatedSecrets(Delta, Gamma), |key| {
+        key.gamma_g2 = -key.delta_g2
+    });
+    refused(&RelatedSecrets(Delta, Gamma), |key| {
+        key.gamma_g2 = twice(key.delta_g2)
+    });
+    refused(&RelatedSecrets(Beta, Gamma), |key| {
+        key.gamma_g2 = key.beta_g2
+    });
+    refused(&RelatedSecrets(Beta, Delta), |key| {
+        key.beta_g2 = -twice(key.delta_g2)
+    });
+}
+
+#[test]
 fn key_with_a_point_at_infinity_is_refused() {
     refused(&Identity(Alpha), |key| key.alpha_g1 = G1Affine::zero());
     refused(&Identity(Beta), |key| key.beta_g2 = G2Affine::zero());

@@ -248,8 +248,6 @@ fn json_with_unknown_missing_or_wrong_fields_is_refused() {
     assert_eq!(proof("\"pi_c\"", "\"pi_d\"").0, "pi_d");
     let (_, twice) = proof("\"curve\":", "\"curve\": \"bn128\", \"curve\":");
     assert!(twice.contains("duplicate field `curve`"), "{twice}");
-    let (_, missing) = proof(",\n \"curve\": \"bn128\"", "");
-    assert!(missing.contains("missing field `curve`"), "{missing}");
     assert_eq!(proof("  \"1\"", "  \"2\"").0, "pi_a");
     assert_eq!(proof("  \"1\"", "  \"1\", \"1\"").0, "pi_a");
 }
@@ -280,4 +278,19 @@ fn points_outside_of_the_subgroup_are_refused_in_json() {
     proof.b = G2Affine::zero();
     proof.a = G1Affine::zero();
     assert_eq!(read(&proof), Ok(proof));
+}
+
+#[test]
+fn only_redundant_json_fields_may_be_missing() {
+    let optional = ["protocol", "curve", "nPublic", "vk_alphabeta_12"];
+    for file in ["proof.json", "verification_key.json"] {
+        let whole: serde_json::Map<_, _> = serde_json::from_str(&text(file)).unwrap();
+        for field in whole.keys() {
+            let mut part = whole.clone();
+            part.remove(field);
+            let bytes = serde_json::to_vec(&part).unwrap();
+            let read = json::read_proof(&bytes).is_ok() || json::read_verifying_key(&bytes).is_ok();
+            assert_eq!(read, optional.contains(&field.as_str()), "{file}: {field}");
+        }
+    }
 }

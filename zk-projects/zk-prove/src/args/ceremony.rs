@@ -4,6 +4,12 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+const EXCHANGE_EXAMPLES: &str = "\
+Examples:
+  zk-prove ptau export-challenge 1.ptau challenge                 # the organiser
+  zk-prove ptau contribute-challenge challenge response           # the contributor
+  zk-prove ptau import-response 1.ptau response 2.ptau --name ann # the organiser";
+
 /// The commands of phase 1: powers of tau, for all circuits.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Ptau {
@@ -33,6 +39,35 @@ pub(crate) enum Ptau {
         out: PathBuf,
         #[command(flatten)]
         beacon: BeaconValue,
+    },
+    /// Write the challenge file for a contributor who does not use .ptau files
+    #[command(after_help = EXCHANGE_EXAMPLES)]
+    ExportChallenge {
+        /// Current powers-of-tau file
+        from: PathBuf,
+        /// Challenge file to write
+        challenge: PathBuf,
+    },
+    /// Add your random contribution to a challenge file, and write the response file
+    #[command(after_help = EXCHANGE_EXAMPLES)]
+    ContributeChallenge {
+        /// Challenge file from the organiser
+        challenge: PathBuf,
+        /// Response file to write
+        response: PathBuf,
+    },
+    /// Verify a response file, and add it as the next contribution
+    #[command(after_help = EXCHANGE_EXAMPLES)]
+    ImportResponse {
+        /// Powers-of-tau file from which the challenge was exported
+        from: PathBuf,
+        /// Response file from the contributor
+        response: PathBuf,
+        /// File to write, with the contribution
+        out: PathBuf,
+        /// Name of the contribution, recorded in the file
+        #[arg(long)]
+        name: Option<String>,
     },
     /// Compute the data that phase 2 needs
     Prepare {
@@ -95,9 +130,12 @@ pub(crate) enum Zkey {
 pub(crate) struct BeaconValue {
     /// Value in hexadecimal, such as the hash of a block that was announced in advance
     pub(crate) value: String,
-    /// log2 of the number of times that the value is hashed
-    #[arg(value_parser = clap::value_parser!(u32).range(10..=40), default_value_t = 10)]
+    /// log2 of the number of times that the value is hashed, 10 to 40
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), default_value_t = 10)]
     pub(crate) iterations_log2: u32,
+    /// The same number without the option's name, as snarkjs takes it
+    #[arg(value_name = "N", value_parser = clap::value_parser!(u32).range(10..=40), conflicts_with = "iterations_log2")]
+    pub(crate) positional_log2: Option<u32>,
     /// Name of the contribution, recorded in the file
     #[arg(long)]
     pub(crate) name: Option<String>,

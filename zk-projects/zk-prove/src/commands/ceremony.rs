@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 
 use ark_std::rand::rngs::OsRng;
-use proof::files::{r1cs, zkey};
+use proof::files::zkey;
 use proof::key::ProvingKey;
 use proof::setup::{self, circuit, contribute};
 use ptau::ceremony::format_hash;
@@ -13,8 +13,10 @@ use ptau::{Powers, powers};
 use serde::Serialize;
 
 use super::Outcome;
+use super::inspect::Contributor;
 use crate::args::ceremony::{BeaconValue, Ptau, Zkey};
 use crate::error::CliError;
+use crate::formats::{parse_powers, read_key, read_r1cs};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
@@ -29,6 +31,11 @@ struct Report {
     contribution_hash: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     circuit_hash: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    challenge_hash: Option<String>,
+    /// All contributions of a valid file, to be compared with the published hashes.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    history: Vec<Contributor>,
     #[serde(skip)]
     what: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -44,6 +51,8 @@ impl Report {
             contributions,
             contribution_hash: None,
             circuit_hash: None,
+            challenge_hash: None,
+            history: Vec::new(),
             what,
             accepted: None,
             reason: None,
@@ -57,8 +66,10 @@ impl Report {
         }
     }
 
-    fn verdict(file: &Path, contributions: usize, verdict: Result<(), String>) -> Self {
+    fn verdict(file: &Path, history: Vec<Contributor>, verdict: Result<(), String>) -> Self {
+        let contributions = history.len();
         Self {
+            history: if verdict.is_ok() { history } else { Vec::new() },
             accepted: Some(verdict.is_ok()),
             what: match verdict {
                 Ok(()) => "valid",
@@ -81,22 +92,24 @@ impl fmt::Display for Report {
         if let Some(reason) = &self.reason {
             write!(out, ": {reason}")?;
         }
-        writeln!(out, " ({} contributions)", self.contributions)?;
+        let plural = if self.contributions == 1 { "" } else { "s" };
+        writeln!(out, " ({} contribution{plural})", self.contributions)?;
         for (name, hash) in [
             ("circuit", &self.circuit_hash),
+            ("challenge", &self.challenge_hash),
             ("contribution", &self.contribution_hash),
         ] {
             if let Some(hash) = hash {
                 writeln!(out, "{name} hash:\n{hash}")?;
             }
         }
-        Ok(())
+        self.history.iter().try_for_each(|one| write!(out, "{one}"))
     }
 }
 
 fn read_powers(path: &Path) -> Result<Powers, CliError> {
     let bytes = paths::map(path)?;
-    let file = ptau::Ptau::parse(&bytes).map_err(CliError::file(path))?;
+    let file = parse_powers(path, &bytes)?;
     file.powers().map_err(CliError::file(path))
 }
 
@@ -140,15 +153,26 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
             let value = beacon_value(&beacon)?;
             let mut powers = read_powers(&from)?;
             let name = beacon.name.as_deref();
-            let times = beacon.iterations_log2;
+            let times = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
             let hash = powers::beacon(&mut powers, name, &value, times, &bar)?;
             write_powers(&out, &powers)?;
             Report::contributed(&out, powers.contributions.len(), &hash)
         }
+        Ptau::ExportChallenge { from, challenge } => export_challenge(&from, &challenge)?,
+        Ptau::ContributeChallenge {
+            challenge,
+            response,
+        } => contribute_challenge(&challenge, &response, &bar)?,
+        Ptau::ImportResponse {
+            from,
+            response,
+            out,
+            name,
+        } => import_response(&from, &response, &out, name.as_deref(), &bar)?,
         Ptau::Prepare { from, out } => {
             paths::refuse_existing(&out)?;
             let bytes = paths::map(&from)?;
-            let file = ptau::Ptau::parse(&bytes).map_err(CliError::file(&from))?;
+            let file = parse_powers(&from, &bytes)?;
             paths::write_with(&out, |writer| {
                 powers::prepare(&file, writer, &bar).map_err(CliError::from)
             })?;
@@ -156,18 +180,66 @@ pub(super) fn ptau(command: Ptau, output: Output) -> Result<Outcome, CliError> {
         }
         Ptau::Verify { file } => {
             let bytes = paths::map(&file)?;
-            let powers = ptau::Ptau::parse(&bytes).map_err(CliError::file(&file))?;
+            let powers = parse_powers(&file, &bytes)?;
             let verdict = powers::verify(&powers, &mut OsRng, &bar);
             let verdict = verdict.map_err(|error| error.to_string());
-            Report::verdict(&file, powers.contributions().len(), verdict)
+            Report::verdict(&file, Contributor::of_powers(&powers), verdict)
         }
     };
     drop(bar);
     report.print(output)
 }
 
-fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
-    zkey::read(&paths::map(path)?).map_err(CliError::file(path))
+fn export_challenge(from: &Path, out: &Path) -> Result<Report, CliError> {
+    paths::refuse_existing(out)?;
+    let powers = read_powers(from)?;
+    let hash = paths::write_with(out, |file| {
+        powers::export_challenge(&powers, file).map_err(CliError::file(from))
+    })?;
+    Ok(Report {
+        challenge_hash: Some(format_hash(&hash)),
+        ..Report::new(
+            out,
+            "send it to the next contributor",
+            powers.contributions.len(),
+        )
+    })
+}
+
+fn contribute_challenge(challenge: &Path, out: &Path, bar: &Bar) -> Result<Report, CliError> {
+    paths::refuse_existing(out)?;
+    let bytes = paths::map(challenge)?;
+    let hash = paths::write_with(out, |file| {
+        powers::contribute_challenge(&bytes, file, &mut OsRng, bar)
+            .map_err(CliError::file(challenge))
+    })?;
+    Ok(Report {
+        what: "send it to the organiser, and publish its hash",
+        ..Report::contributed(out, 1, &hash)
+    })
+}
+
+fn import_response(
+    from: &Path,
+    response: &Path,
+    out: &Path,
+    name: Option<&str>,
+    bar: &Bar,
+) -> Result<Report, CliError> {
+    paths::refuse_existing(out)?;
+    let imported = powers::import_response(
+        read_powers(from)?,
+        &paths::map(response)?,
+        name,
+        &mut OsRng,
+        bar,
+    );
+    let (powers, hash) = imported.map_err(CliError::file(response))?;
+    write_powers(out, &powers)?;
+    Ok(Report {
+        what: "response verified and added; compare its hash with the published one",
+        ..Report::contributed(out, powers.contributions.len(), &hash)
+    })
 }
 
 fn write_key(path: &Path, key: &ProvingKey) -> Result<(), CliError> {
@@ -179,9 +251,11 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
     let report = match command {
         Zkey::New { r1cs, ptau, out } => {
             paths::refuse_existing(&out)?;
-            let (circuit, _) = r1cs::read(&paths::map(&r1cs)?).map_err(CliError::file(&r1cs))?;
+            let circuit = read_r1cs(&r1cs)?;
             let bytes = paths::map(&ptau)?;
-            let powers = ptau::Ptau::parse(&bytes).map_err(CliError::file(&ptau))?;
+            let powers = parse_powers(&ptau, &bytes)?;
+            let needed = circuit::check_powers(&circuit, &powers).map_err(CliError::file(&ptau))?;
+            powers::check_secrets(&powers, needed).map_err(CliError::file(&ptau))?;
             let key = circuit::initial_zkey(&circuit, &powers)?;
             write_key(&out, &key)?;
             Report {
@@ -205,21 +279,21 @@ pub(super) fn zkey(command: Zkey, output: Output) -> Result<Outcome, CliError> {
             let value = beacon_value(&beacon)?;
             let mut key = read_key(&from)?;
             let name = beacon.name.as_deref();
-            let times = beacon.iterations_log2;
+            let times = beacon.positional_log2.unwrap_or(beacon.iterations_log2);
             let hash = contribute::beacon(&mut key, name, &value, times, &bar)?;
             write_key(&out, &key)?;
             Report::contributed(&out, key.ceremony.contributions.len(), &hash)
         }
         Zkey::Verify { r1cs, ptau, zkey } => {
-            let (circuit, _) = r1cs::read(&paths::map(&r1cs)?).map_err(CliError::file(&r1cs))?;
+            let circuit = read_r1cs(&r1cs)?;
             let bytes = paths::map(&ptau)?;
-            let powers = ptau::Ptau::parse(&bytes).map_err(CliError::file(&ptau))?;
+            let powers = parse_powers(&ptau, &bytes)?;
             let key = read_key(&zkey)?;
             let verdict = setup::verify::verify(&key, &circuit, &powers, &mut OsRng, &bar);
             let verdict = verdict.map_err(|error| error.to_string());
             Report {
                 circuit_hash: Some(format_hash(&key.ceremony.circuit_hash)),
-                ..Report::verdict(&zkey, key.ceremony.contributions.len(), verdict)
+                ..Report::verdict(&zkey, Contributor::of_key(&key), verdict)
             }
         }
     };

@@ -1,16 +1,13 @@
 //! Finds the circuit that the arguments of `setup`, `prove` and `verify` name.
 
-use std::path::Path;
-
 use program::Circuit;
-use proof::files::r1cs;
-use proof::r1cs::R1cs;
 
 use super::{Outcome, statement};
 use crate::args::keys::{Prove, Setup, Verify};
 use crate::error::CliError;
+use crate::formats::read_r1cs;
 use crate::output::Output;
-use crate::{paths, statements};
+use crate::statements;
 
 pub(super) fn setup(arguments: &Setup, output: Output) -> Result<Outcome, CliError> {
     let circuit = match &arguments.r1cs {
@@ -42,10 +39,4 @@ pub(super) fn verify(arguments: &Verify, output: Output) -> Result<Outcome, CliE
         ..
     } = arguments;
     statement::verify(circuit.as_ref(), keys, proof, public, output)
-}
-
-/// Reads the constraints in a `.r1cs` file.
-pub(super) fn read_r1cs(path: &Path) -> Result<R1cs, CliError> {
-    let (circuit, _) = r1cs::read(&paths::map(path)?).map_err(CliError::file(path))?;
-    Ok(circuit)
 }

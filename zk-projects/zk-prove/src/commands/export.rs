@@ -2,17 +2,17 @@
 
 use std::path::Path;
 
-use program::Manifest;
-use proof::files::{json, r1cs, zkey};
-use proof::key::{Origin, VerifyingKey};
+use program::KeyDirectory;
+use proof::digest::Digest;
+use proof::files::{json, r1cs};
+use proof::key::Origin;
 use proof::{setup, solidity};
 
 use super::{Outcome, read_proof, read_public};
-use crate::args::Export;
+use crate::args::{Abi, Export};
 use crate::error::CliError;
 use crate::output::{self, Output};
-use crate::paths;
-use crate::statements;
+use crate::{formats, paths, statements};
 
 pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
     match what {
@@ -21,14 +21,23 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
             contract,
             statement,
             insecure,
+            abi,
         } => {
-            let (key, origin) = read_with_origin(&key, insecure)?;
-            let names = input_names(statement.as_deref(), key.public())?;
-            let names: Vec<&str> = names.iter().map(String::as_str).collect();
-            output::text(&solidity::export(&key, origin, &contract, &names)?)
+            let contract = contract.as_deref().unwrap_or(match abi {
+                Abi::Reverting => "Verifier",
+                Abi::Snarkjs => "Groth16Verifier",
+            });
+            output::text(&verifier_source(
+                &key,
+                abi,
+                contract,
+                statement.as_deref(),
+                insecure,
+            )?)
         }
-        Export::Calldata { proof, public } => {
-            let data = solidity::calldata(&read_proof(&proof)?, &read_public(&public)?);
+        Export::Calldata { proof, public, abi } => {
+            let data =
+                solidity::calldata_as(abi.into(), &read_proof(&proof)?, &read_public(&public)?);
             output::text(&alloy_primitives::hex::encode_prefixed(data))
         }
         Export::R1cs { app, out } => {
@@ -44,41 +53,68 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
                 wires: circuit.wires,
             })
         }
-        Export::VerificationKey { zkey } => {
-            output::text(&json::write_verifying_key(&read_verifying(&zkey)?)?)
-        }
+        Export::VerificationKey { zkey } => output::text(&json::write_verifying_key(
+            &formats::read_verifying_key(&zkey)?.0,
+        )?),
     }
 }
 
-/// Reads a verification key and its origin. The key is insecure if `insecure` is set, if its only contribution is that of `zk-prove setup`,
-/// or if the manifest in its directory says so.
-fn read_with_origin(path: &Path, insecure: bool) -> Result<(VerifyingKey, Origin), CliError> {
-    let bytes = paths::map(path)?;
-    let key = read_verifying(path)?;
-    let is_local = || match bytes.starts_with(b"zkey") {
-        true => zkey::read(&bytes).is_ok_and(|key| setup::is_insecure(&key)),
-        false => manifest_beside(path).is_some_and(|manifest| manifest.origin == Origin::Insecure),
+/// Returns the verifier contract for a key file or a key directory. The contract calls the key the result of a ceremony only if the key's
+/// records or its manifest say so.
+fn verifier_source(
+    path: &Path,
+    abi: Abi,
+    contract: &str,
+    statement: Option<&str>,
+    insecure: bool,
+) -> Result<String, CliError> {
+    let path = &match path.is_dir() {
+        true => KeyDirectory::new(path).verification_key_path(),
+        false => path.to_owned(),
     };
-    let origin = match insecure || is_local() {
-        true => Origin::Insecure,
-        false => Origin::Ceremony,
+    let (key, proving) = formats::read_verifying_key(path)?;
+    let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
+    let manifest = KeyDirectory::new(path.with_file_name(""))
+        .load_manifest(None)
+        .ok();
+    let manifest = manifest.filter(|manifest| manifest.verification_key == digest);
+    let origin = match (&manifest, &proving) {
+        _ if insecure || proving.as_ref().is_some_and(setup::is_insecure) => Origin::Insecure,
+        (Some(manifest), _) => manifest.origin,
+        (None, Some(_)) => Origin::Ceremony,
+        (None, None) => Origin::Unknown,
     };
-    Ok((key, origin))
-}
-
-fn manifest_beside(path: &Path) -> Option<Manifest> {
-    let bytes = std::fs::read(path.with_file_name("manifest.json")).ok()?;
-    serde_json::from_slice(&bytes).ok()
-}
-
-/// Returns the names of the public inputs for the verifier contract: those of the statement, or `input0`, `input1`, ... without a
-/// statement.
-fn input_names(statement: Option<&str>, count: usize) -> Result<Vec<String>, CliError> {
-    let Some(statement) = statement else {
-        return Ok((0..count).map(|index| format!("input{index}")).collect());
-    };
-    let inputs = statements::find(statement)?.public_inputs();
-    Ok(inputs.iter().map(|input| input.name.to_owned()).collect())
+    let mut names: Vec<_> = (0..key.public())
+        .map(|index| format!("input{index}"))
+        .collect();
+    if let Some(statement) = statement {
+        let circuit = statements::find(statement)?.circuit()?;
+        if let Some(proving) = proving.as_ref().filter(|_| manifest.is_none()) {
+            circuit.check_key(proving, path)?;
+        }
+        if let Some(manifest) =
+            manifest.filter(|it| it.statement != statement && it.circuit != circuit.r1cs.digest())
+        {
+            return Err(CliError::OtherStatement {
+                path: path.clone(),
+                found: manifest.statement,
+                expected: circuit.name,
+            });
+        }
+        names = circuit
+            .public_inputs
+            .into_iter()
+            .map(|input| input.name)
+            .collect();
+    }
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    let source = solidity::export_as(abi.into(), &key, origin, contract, &names)?;
+    Ok(match origin {
+        Origin::Insecure => format!(
+            "// WARNING: the key of this contract is insecure. Its creator can forge proofs.\n{source}"
+        ),
+        Origin::Ceremony | Origin::Unknown => source,
+    })
 }
 
 #[derive(serde::Serialize)]
@@ -93,15 +129,4 @@ impl std::fmt::Display for Constraints {
         let (file, constraints, wires) = (&self.file, self.constraints, self.wires);
         write!(out, "{file}: {constraints} constraints, {wires} wires")
     }
-}
-
-/// Reads the verification key from a `.zkey` or a JSON file.
-fn read_verifying(path: &Path) -> Result<VerifyingKey, CliError> {
-    let bytes = paths::map(path)?;
-    if bytes.starts_with(b"zkey") {
-        let key = zkey::read(&bytes).map_err(CliError::file(path))?;
-        key.check()?;
-        return Ok(key.verifying);
-    }
-    json::read_verifying_key(&bytes).map_err(CliError::file(path))
 }

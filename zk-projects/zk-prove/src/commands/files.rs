@@ -6,8 +6,8 @@ use std::time::Instant;
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use circom::{Calculator, Limits, read_inputs};
-use proof::files::{json, wtns, zkey};
+use circom::read_inputs;
+use proof::files::wtns;
 use proof::key::ProvingKey;
 use proof::prove::Prover;
 use proof::verify::Verifier;
@@ -19,6 +19,7 @@ use super::{Outcome, Written, milliseconds, remembered, write_proof};
 use crate::args::Groth16;
 use crate::args::keys::CircomProve;
 use crate::error::CliError;
+use crate::formats::{self, read_calculator};
 use crate::output::Output;
 use crate::paths;
 use crate::progress::Bar;
@@ -69,10 +70,6 @@ impl fmt::Display for WitnessReport<'_> {
     }
 }
 
-fn read_calculator(wasm: &Path) -> Result<Calculator, CliError> {
-    Calculator::new(&paths::read(wasm)?, Limits::default()).map_err(CliError::file(wasm))
-}
-
 fn compute_witness(wasm: &Path, input: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
     let calculator = read_calculator(wasm)?;
     let document = Zeroizing::new(paths::read(input)?);
@@ -107,9 +104,7 @@ fn prove(arguments: &CircomProve, output: Output) -> Result<Outcome, CliError> {
             prove_witness(zkey, &compute_witness(wasm, input)?, out, output)
         }
         (_, Some(zkey), _, Some(wtns)) => {
-            let bytes = Zeroizing::new(paths::read(wtns)?);
-            let wires = Zeroizing::new(wtns::read(&bytes).map_err(CliError::file(wtns))?);
-            prove_witness(zkey, &wires, out, output)
+            prove_witness(zkey, &formats::read_witness(wtns)?, out, output)
         }
         _ => unreachable!("the parser requires a key and a witness"),
     }
@@ -139,7 +134,7 @@ fn prove_witness(
 /// Reads a key and checks that its points are in the subgroup, unless this file was checked before.
 fn read_checked(path: &Path) -> Result<ProvingKey, CliError> {
     let bytes = paths::map(path)?;
-    let key = zkey::read(&bytes).map_err(CliError::file(path))?;
+    let key = formats::parse_key(path, &bytes)?;
     let remembered = remembered();
     let digest = proof::digest::Digest::of(&bytes);
     if !remembered.contains(&digest) {
@@ -150,6 +145,6 @@ fn read_checked(path: &Path) -> Result<ProvingKey, CliError> {
 }
 
 fn verify(vkey: &Path, public: &Path, proof: &Path, output: Output) -> Result<Outcome, CliError> {
-    let key = json::read_verifying_key(&paths::read(vkey)?).map_err(CliError::file(vkey))?;
+    let (key, _) = formats::read_verifying_key(vkey)?;
     print_verdict(&Verifier::new(key)?, public, proof, None, output)
 }

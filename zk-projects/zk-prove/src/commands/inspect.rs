@@ -6,9 +6,12 @@ use std::path::Path;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
 use proof::r1cs::R1cs;
+use proof::setup::circuit::domain_log2;
 use proof::setup::contribute::contribution_hash;
+use proof::setup::is_insecure;
 use ptau::Ptau;
 use ptau::ceremony::format_hash;
+use ptau::powers::{check_secrets, response_hash};
 use ptau::source::Source;
 use serde::Serialize;
 
@@ -31,12 +34,70 @@ struct Contents {
     warning: Option<String>,
 }
 
+/// A contribution to a ceremony, with the values that its contributor published.
 #[derive(Serialize)]
-struct Contributor {
+pub(super) struct Contributor {
+    number: usize,
     name: Option<String>,
     beacon: bool,
+    /// The beacon's value in hexadecimal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    beacon_value: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    iterations_log2: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     hash: Option<String>,
+}
+
+impl Contributor {
+    fn new(number: usize, source: &Source, hash: Option<[u8; 64]>) -> Self {
+        let (name, beacon) = match source {
+            Source::Person { name } => (name, None),
+            Source::Beacon {
+                name,
+                iterations_log2,
+                value,
+            } => (name, Some((value, *iterations_log2))),
+        };
+        Self {
+            number,
+            name: name.clone(),
+            beacon: beacon.is_some(),
+            beacon_value: beacon.map(|(value, _)| alloy_primitives::hex::encode(value)),
+            iterations_log2: beacon.map(|(_, log2)| log2),
+            hash: hash.as_ref().map(format_hash),
+        }
+    }
+
+    /// Returns the contributions to powers of tau, oldest first.
+    pub(super) fn of_powers(powers: &Ptau<'_>) -> Vec<Self> {
+        let all = (1..).zip(powers.contributions());
+        all.map(|(number, one)| Self::new(number, &one.source, response_hash(one)))
+            .collect()
+    }
+
+    /// Returns the contributions to a key, oldest first.
+    pub(super) fn of_key(key: &ProvingKey) -> Vec<Self> {
+        let all = (1..).zip(&key.ceremony.contributions);
+        all.map(|(number, one)| Self::new(number, &one.source, Some(contribution_hash(one))))
+            .collect()
+    }
+}
+
+impl fmt::Display for Contributor {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let name = self.name.as_deref().unwrap_or("(no name)");
+        let kind = if self.beacon {
+            "beacon"
+        } else {
+            "contribution"
+        };
+        writeln!(out, "  {kind} {}: {}", self.number, name.escape_debug())?;
+        if let Some((value, log2)) = self.beacon_value.as_ref().zip(self.iterations_log2) {
+            writeln!(out, "    value {value}, hashed 2^{log2} times")?;
+        }
+        write_lines(self.hash.as_deref().unwrap_or_default(), out)
+    }
 }
 
 impl Contents {
@@ -70,15 +131,8 @@ impl fmt::Display for Contents {
                 value => writeln!(out, "  {name}: {value}")?,
             }
         }
-        for (number, contributor) in (1..).zip(&self.contributions) {
-            let name = contributor.name.as_deref().unwrap_or("(no name)");
-            let kind = if contributor.beacon {
-                "beacon"
-            } else {
-                "contribution"
-            };
-            writeln!(out, "  {kind} {number}: {}", name.escape_debug())?;
-            write_lines(contributor.hash.as_deref().unwrap_or_default(), out)?;
+        for contributor in &self.contributions {
+            write!(out, "{contributor}")?;
         }
         match &self.warning {
             Some(warning) => writeln!(out, "WARNING: {warning}"),
@@ -127,29 +181,20 @@ fn of_constraints(circuit: &R1cs, bytes: &[u8]) -> Contents {
         .with("public_outputs", circuit.public_outputs)
         .with("public_inputs", circuit.public_inputs)
         .with("private_inputs", circuit.private_inputs)
+        .with("needed_power_of_tau", domain_log2(circuit).ok())
         .with("digest", circuit.digest().to_string())
 }
 
-fn contributor(source: &Source, hash: Option<String>) -> Contributor {
-    let (name, beacon) = match source {
-        Source::Person { name } => (name, false),
-        Source::Beacon { name, .. } => (name, true),
-    };
-    Contributor {
-        name: name.clone(),
-        beacon,
-        hash,
-    }
-}
-
 fn of_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
-    let contributions = &key.ceremony.contributions;
+    let insecure = is_insecure(key)
+        .then(|| "this is an insecure development key: its creator can forge proofs".to_owned());
     Contents {
-        contributions: contributions
-            .iter()
-            .map(|one| contributor(&one.source, Some(format_hash(&contribution_hash(one)))))
-            .collect(),
-        warning: key.check().err().map(|error| error.to_string()),
+        contributions: Contributor::of_key(key),
+        warning: key
+            .check()
+            .err()
+            .map(|error| error.to_string())
+            .or(insecure),
         ..Contents::new("proving key", bytes)
             .with("constraints", key.constraints())
             .with("wires", key.wires)
@@ -160,14 +205,11 @@ fn of_key(key: &ProvingKey, bytes: &[u8]) -> Contents {
 }
 
 fn of_powers(powers: &Ptau<'_>, bytes: &[u8]) -> Contents {
-    let contributions = powers.contributions();
-    let none = "no contributions: the secrets are public, and anyone can forge proofs".to_owned();
     Contents {
-        contributions: contributions
-            .iter()
-            .map(|one| contributor(&one.source, None))
-            .collect(),
-        warning: contributions.is_empty().then_some(none),
+        contributions: Contributor::of_powers(powers),
+        warning: check_secrets(powers, 10)
+            .err()
+            .map(|error| error.to_string()),
         ..Contents::new("powers of tau", bytes)
             .with("power", powers.power())
             .with("largest_circuit", 1_u64 << powers.power())

@@ -18,6 +18,7 @@ use proof::verify::Proof;
 use crate::apps::milliseconds;
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
+use crate::formats::{read_proof, read_public};
 use crate::output::Output;
 use crate::paths;
 
@@ -85,14 +86,6 @@ fn write_proof(out: &Path, proof: &Proof, public: &[ark_bn254::Fr]) -> Result<Wr
     let text = json::write_public(public);
     paths::write(&written.public, text.as_bytes())?;
     Ok(written)
-}
-
-fn read_proof(path: &Path) -> Result<Proof, CliError> {
-    json::read_proof(&paths::read(path)?).map_err(CliError::file(path))
-}
-
-fn read_public(path: &Path) -> Result<Vec<ark_bn254::Fr>, CliError> {
-    json::read_public(&paths::read(path)?).map_err(CliError::file(path))
 }
 
 /// Returns the cache of checked keys in the user's cache directory. Without such a directory, returns a disabled cache.

@@ -6,22 +6,20 @@ use std::time::Instant;
 
 use ark_std::rand::rngs::OsRng;
 use program::{Circuit, KeyDirectory, Program};
-use proof::files::zkey;
 use proof::key::{Origin, ProvingKey};
 use proof::r1cs::R1cs;
 use proof::setup;
 use proof::statement::PublicInput;
 use proof::verify::Verifier;
-use ptau::Ptau;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
 use super::{Outcome, Written, milliseconds, read_proof, read_public, remembered, write_proof};
 use crate::error::CliError;
 use crate::output::{self, Output};
-use crate::paths;
 use crate::progress::Bar;
 use crate::statements::{self, BuiltIn};
+use crate::{formats, paths};
 
 #[derive(Serialize)]
 struct List(Vec<Entry>);
@@ -87,9 +85,10 @@ impl fmt::Display for Setup<'_> {
                 out,
                 "WARNING: this is an insecure development key. The person who created it can forge proofs, so do not use it for anything of value. `zk-prove ptau --help` and `zk-prove zkey --help` describe how to create a secure key."
             ),
+            Origin::Unknown => Ok(()),
             Origin::Ceremony => writeln!(
                 out,
-                "The key comes from a ceremony, which was verified. It is secure if one contributor in each phase deleted their secret."
+                "The key comes from a ceremony, and its phase 2 was verified. It is secure if `zk-prove ptau verify` accepts the powers of tau, and one contributor in each phase deleted their secret."
             ),
         }
     }
@@ -127,9 +126,9 @@ pub(super) fn setup(
 
 /// Reads a ceremony's proving key, and verifies it against the circuit and the powers of tau.
 fn read_ceremony_key(r1cs: &R1cs, zkey: &Path, ptau: &Path) -> Result<ProvingKey, CliError> {
-    let key = zkey::read(&paths::map(zkey)?).map_err(CliError::file(zkey))?;
+    let key = formats::read_key(zkey)?;
     let bytes = paths::map(ptau)?;
-    let powers = Ptau::parse(&bytes).map_err(CliError::file(ptau))?;
+    let powers = formats::parse_powers(ptau, &bytes)?;
     let verified = setup::verify::verify(&key, r1cs, &powers, &mut OsRng, &Bar::new());
     verified.map_err(CliError::file(zkey))?;
     Ok(key)
@@ -170,7 +169,7 @@ fn warn_if_insecure(origin: Origin, out: &mut fmt::Formatter<'_>) -> fmt::Result
             out,
             "WARNING: this is an insecure development key. The person who created it can forge proofs."
         ),
-        Origin::Ceremony => Ok(()),
+        Origin::Ceremony | Origin::Unknown => Ok(()),
     }
 }
 

@@ -63,3 +63,108 @@ fn prove_needs_exactly_one_key_and_one_witness() {
         ends_with(2, place.path(), &format!("groth16 prove {arguments}"));
     }
 }
+
+#[test]
+fn file_of_the_wrong_kind_is_named_with_a_remedy() {
+    let place = circuit_files();
+    for (command, remedy) in [
+        (
+            "setup --r1cs circuit.circom --out keys",
+            "circom circuit.circom --r1cs",
+        ),
+        (
+            "groth16 witness circuit.circom input.json out",
+            "circom circuit.circom --r1cs",
+        ),
+        (
+            "groth16 verify final.zkey proof.json public.json",
+            "swapped",
+        ),
+        ("export calldata public.json proof.json", "swapped"),
+        (
+            "groth16 prove circuit.r1cs witness.wtns",
+            "setup --r1cs circuit.r1cs",
+        ),
+        ("groth16 prove final.zkey input.json", "--input input.json"),
+        ("ptau verify final.zkey", "contains a proving key"),
+    ] {
+        let said = ends_with(1, place.path(), command);
+        assert!(said.contains(remedy), "{command}: {said}");
+    }
+}
+
+#[test]
+fn small_powers_are_refused_before_they_are_prepared() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "ptau new 2 small.ptau");
+    let said = ends_with(1, at, "zkey new circuit.r1cs small.ptau 0.zkey");
+    assert!(said.contains("ptau new 5"), "{said}");
+    assert_eq!(
+        json(&done(at, "inspect circuit.r1cs --json"))["needed_power_of_tau"],
+        5
+    );
+}
+
+/// Returns the text that the contract of a key returns from `setup()`.
+fn origin(at: &Path, key: &str) -> String {
+    let source = done(at, &format!("export solidity {key}"));
+    let (_, word) = source.split_once("SETUP = 0x").unwrap();
+    String::from_utf8(alloy_primitives::hex::decode(&word[..64]).unwrap()).unwrap()
+}
+
+#[test]
+fn contract_claims_a_ceremony_only_if_the_key_shows_one() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "setup --r1cs circuit.r1cs --out keys");
+    done(at, "zkey contribute keys/circuit.zkey more.zkey");
+    done(
+        at,
+        "zkey beacon fresh.zkey beacon.zkey 0102 --iterations-log2 11",
+    );
+    fs::write(at.join("vkey.json"), done(at, "export vkey more.zkey")).unwrap();
+    fs::copy(at.join("verification_key.json"), at.join("keys/other.json")).unwrap();
+    for (key, expected) in [
+        ("keys", "local setup"),
+        ("more.zkey", "local setup"),
+        ("beacon.zkey", "local setup"),
+        ("vkey.json", "unknown"),
+        ("keys/other.json", "unknown"),
+        ("final.zkey", "ceremony"),
+    ] {
+        assert!(origin(at, key).starts_with(expected), "{key}");
+    }
+    let source = done(at, "export solidity keys --abi snarkjs");
+    assert!(source.starts_with("// WARNING") && source.contains("function verifyProof("));
+}
+
+#[test]
+fn key_is_not_exported_with_the_names_of_another_statement() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "setup --r1cs circuit.r1cs --out keys");
+    // Both circuits have two public inputs.
+    for key in ["keys", "final.zkey"] {
+        ends_with(
+            1,
+            at,
+            &format!("export solidity {key} --statement password-verifier"),
+        );
+    }
+}
+
+#[test]
+fn published_hashes_and_beacon_values_are_shown() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "ptau new 2 0.ptau");
+    let published = json(&done(at, "ptau contribute 0.ptau 1.ptau --json"));
+    done(at, "ptau beacon 1.ptau 2.ptau c0ffee 11");
+    for (command, field) in [("inspect", "contributions"), ("ptau verify", "history")] {
+        let shown = &json(&done(at, &format!("{command} 2.ptau --json")))[field];
+        assert_eq!(shown[0]["hash"], published["contribution_hash"]);
+        assert_eq!(shown[1]["iterations_log2"], 11);
+        assert!(done(at, &format!("{command} 2.ptau")).contains("c0ffee"));
+    }
+}

@@ -54,7 +54,15 @@ pub fn contribute<R: RngCore + CryptoRng>(
     let name = checked_name(name)?;
     let secrets = [(); 3].map(|()| secret(random));
     let points = [(); 3].map(|()| random::point_g1(random));
-    apply(powers, &secrets, points, Source::Person { name }, progress)
+    let challenge = current_challenge(powers)?;
+    Ok(apply(
+        powers,
+        &challenge,
+        &secrets,
+        points,
+        Source::Person { name },
+        progress,
+    ))
 }
 
 /// Adds a beacon: a public random value, hashed 2^`iterations_log2` times. Returns the response's hash.
@@ -71,7 +79,10 @@ pub fn beacon(
 ) -> Result<[u8; 64], CeremonyError> {
     let source = beacon_source(name, value, iterations_log2)?;
     let (secrets, points) = beacon_secrets(value, iterations_log2, progress)?;
-    apply(powers, &secrets, points, source, progress)
+    let challenge = current_challenge(powers)?;
+    Ok(apply(
+        powers, &challenge, &secrets, points, source, progress,
+    ))
 }
 
 /// Returns the hash of a response, which its contributor publishes. `None` if the recorded state of the hash is invalid.
@@ -82,20 +93,24 @@ pub fn response_hash(contribution: &PowersContribution) -> Option<[u8; 64]> {
     Some(hash.finish())
 }
 
-fn apply(
+/// Returns the hash on which the proofs of the next contribution depend.
+pub(super) fn current_challenge(powers: &Powers) -> Result<[u8; 64], CeremonyError> {
+    if powers.power != powers.ceremony_power {
+        return Err(CeremonyError::Truncated);
+    }
+    let last = powers.contributions.last();
+    Ok(last.map_or_else(|| first_challenge(powers.power), |last| last.next_challenge))
+}
+
+/// Multiplies the powers by the secrets, appends the contribution's record, and returns the response's hash.
+pub(super) fn apply(
     powers: &mut Powers,
+    challenge: &[u8; 64],
     [tau, alpha, beta]: &[Zeroizing<Fr>; 3],
     points: [G1Affine; 3],
     source: Source,
     progress: &dyn Progress,
-) -> Result<[u8; 64], CeremonyError> {
-    if powers.power != powers.ceremony_power {
-        return Err(CeremonyError::Truncated);
-    }
-    let challenge = powers
-        .contributions
-        .last()
-        .map_or_else(|| first_challenge(powers.power), |last| last.next_challenge);
+) -> [u8; 64] {
     let step = "multiplying the powers";
     for (done, list) in (0..).zip(List::ALL) {
         progress.report(step, done, 4);
@@ -108,7 +123,7 @@ fn apply(
     }
     progress.report(step, 4, 4);
     powers.beta_g2 = (powers.beta_g2 * **beta).into_affine();
-    let proof = |which, secret| prove(which, &challenge, points[usize::from(which)], secret);
+    let proof = |which, secret| prove(which, challenge, points[usize::from(which)], secret);
     let mut contribution = PowersContribution {
         tau_g1: powers.tau_g1[1],
         tau_g2: powers.tau_g2[1],
@@ -118,14 +133,14 @@ fn apply(
         tau: proof(0, tau),
         alpha: proof(1, alpha),
         beta: proof(2, beta),
-        response_state: response_before_proofs(&challenge, powers).suspend(),
+        response_state: response_before_proofs(challenge, powers).suspend(),
         next_challenge: [0; 64],
         source,
     };
     let response = response_hash(&contribution).expect("the state was created by this function");
     contribution.next_challenge = next_challenge(&response, powers);
     powers.contributions.push(contribution);
-    Ok(response)
+    response
 }
 
 /// Multiplies the i-th point with `first * ratio^i`.
@@ -222,7 +237,7 @@ pub(super) fn next_challenge(response: &[u8; 64], powers: &Powers) -> [u8; 64] {
 }
 
 /// Returns the proofs for tau, alpha and beta in the format of a response: all points of G1, then all points of G2.
-fn proofs_uncompressed(contribution: &PowersContribution) -> Vec<u8> {
+pub(super) fn proofs_uncompressed(contribution: &PowersContribution) -> Vec<u8> {
     let proofs = [&contribution.tau, &contribution.alpha, &contribution.beta];
     let mut out = Vec::new();
     for proof in proofs {

@@ -13,7 +13,7 @@ use super::contribute::{
 use crate::binary::FormatError;
 use crate::blake2b::Blake2b;
 use crate::ceremony::{CeremonyError, Progress, beacon_secrets};
-use crate::ratio::{same_ratio, weights};
+use crate::ratio::{have_small_ratio, same_ratio, weights};
 use crate::source::Source;
 use crate::{List, Powers, PowersContribution, Ptau, SecretProof};
 use bn254::curve::Point;
@@ -31,6 +31,16 @@ pub enum InvalidPowers {
         "the powers of tau have no contribution: the secrets are public, and anyone can forge proofs"
     )]
     NoContribution,
+    /// All contributions are beacons, whose secrets are public.
+    #[error(
+        "the powers of tau contain only beacons: the secrets are public, and anyone can forge proofs; add a contribution"
+    )]
+    OnlyBeacons,
+    /// A secret is a small fraction, a root of unity, or a small multiple of another secret.
+    #[error(
+        "anyone can compute {0:?} from these powers of tau, and forge proofs with it; use the powers of another ceremony"
+    )]
+    KnownSecret(Secret),
     /// A contribution is invalid.
     #[error("contribution {number}: {problem}")]
     Contribution {
@@ -152,15 +162,8 @@ pub fn verify<R: RngCore + CryptoRng>(
     }
     let powers = ptau.powers()?;
     hashes_are_over(&challenge, &powers, last)?;
-    let step = "verifying powers";
-    for (done, list) in (0..).zip(List::ALL) {
-        progress.report(step, done, 4);
-        list_is_of_powers(list, &powers, last, random)?;
-    }
-    progress.report(step, 4, 4);
-    if powers.beta_g2 != last.beta_g2 {
-        return Err(InvalidPowers::BetaG2);
-    }
+    lists_are_of_powers(&powers, last, random, progress)?;
+    check_secrets(ptau, ptau.power())?;
     if ptau.is_prepared() {
         let step = "verifying Lagrange points";
         for (done, list) in (0..).zip(List::ALL) {
@@ -181,6 +184,81 @@ pub fn verify<R: RngCore + CryptoRng>(
     Ok(())
 }
 
+/// Refuses powers whose secrets anyone can compute. Reads only the powers for a domain of size 2^`domain_log2`, and is much faster than
+/// [`verify`], which includes it.
+///
+/// # Errors
+///
+/// [`InvalidPowers::NoContribution`], [`InvalidPowers::OnlyBeacons`], [`InvalidPowers::KnownSecret`], or an invalid point.
+pub fn check_secrets(ptau: &Ptau<'_>, domain_log2: u32) -> Result<(), InvalidPowers> {
+    let contributions = ptau.contributions();
+    if contributions.is_empty() {
+        return Err(InvalidPowers::NoContribution);
+    }
+    if contributions.iter().all(|one| one.source.is_beacon()) {
+        return Err(InvalidPowers::OnlyBeacons);
+    }
+    let count = List::TauG1.powers(domain_log2.clamp(1, ptau.power()));
+    let powers: Vec<G1Affine> = ptau.points(List::TauG1, 1, count - 1)?;
+    let one = G1Affine::generator();
+    // If a power of tau is 1 or -1, tau is one of a few roots of unity.
+    if powers.iter().any(|power| power.x() == one.x()) {
+        return Err(InvalidPowers::KnownSecret(Secret::Tau));
+    }
+    let first = |list| Ok::<G1Affine, FormatError>(ptau.points(list, 0, 1)?[0]);
+    let points = [
+        one,
+        powers[0],
+        first(List::AlphaTauG1)?,
+        first(List::BetaTauG1)?,
+    ];
+    for (index, secret) in (1..).zip(Secret::ALL) {
+        if points[..index]
+            .iter()
+            .any(|other| have_small_ratio(*other, points[index]))
+        {
+            return Err(InvalidPowers::KnownSecret(secret));
+        }
+    }
+    Ok(())
+}
+
+/// Checks that `new` follows from the contributions in `powers`, and that the points of `powers` are its result.
+pub(super) fn verify_new<R: RngCore + CryptoRng>(
+    powers: &Powers,
+    new: &PowersContribution,
+    random: &mut R,
+    progress: &dyn Progress,
+) -> Result<(), InvalidPowers> {
+    let before = powers
+        .contributions
+        .last()
+        .map_or_else(|| Before::first(powers.power), Before::after);
+    let number = powers.contributions.len() + 1;
+    contribution_follows(&before, new, progress)
+        .map_err(|problem| InvalidPowers::Contribution { number, problem })?;
+    lists_are_of_powers(powers, new, random, progress)
+}
+
+/// Checks that all points follow from the secrets after the contribution `last`.
+fn lists_are_of_powers<R: RngCore + CryptoRng>(
+    powers: &Powers,
+    last: &PowersContribution,
+    random: &mut R,
+    progress: &dyn Progress,
+) -> Result<(), InvalidPowers> {
+    let step = "verifying powers";
+    for (done, list) in (0..).zip(List::ALL) {
+        progress.report(step, done, 4);
+        list_is_of_powers(list, powers, last, random)?;
+    }
+    progress.report(step, 4, 4);
+    if powers.beta_g2 != last.beta_g2 {
+        return Err(InvalidPowers::BetaG2);
+    }
+    Ok(())
+}
+
 /// tau, alpha and beta as points before a contribution, and the challenge for the contribution's proofs.
 struct Before {
     tau_g1: G1Affine,
@@ -192,6 +270,17 @@ struct Before {
 }
 
 impl Before {
+    fn after(after: &PowersContribution) -> Self {
+        Self {
+            tau_g1: after.tau_g1,
+            tau_g2: after.tau_g2,
+            alpha_g1: after.alpha_g1,
+            beta_g1: after.beta_g1,
+            beta_g2: after.beta_g2,
+            challenge: after.next_challenge,
+        }
+    }
+
     fn first(ceremony_power: u32) -> Self {
         let (g1, g2) = (G1Affine::generator(), G2Affine::generator());
         Self {
@@ -246,14 +335,7 @@ fn contribution_follows(
     if response_hash(after).is_none() {
         return Err(PowersProblem::State);
     }
-    Ok(Before {
-        tau_g1: after.tau_g1,
-        tau_g2: after.tau_g2,
-        alpha_g1: after.alpha_g1,
-        beta_g1: after.beta_g1,
-        beta_g2: after.beta_g2,
-        challenge: after.next_challenge,
-    })
+    Ok(Before::after(after))
 }
 
 /// Checks that a beacon's secrets follow from its value. Compares only points of G1, because the proofs of knowledge cover the points of

@@ -88,3 +88,30 @@ fn point_outside_subgroup_is_refused_despite_valid_hashes() {
     let error = refused_for(|powers| powers.tau_g2[3] = outside_the_subgroup());
     assert_eq!(error, InvalidPowers::Subgroup { list });
 }
+
+#[test]
+fn powers_with_secrets_that_anyone_can_compute_are_refused() {
+    let random = &mut ChaCha20Rng::seed_from_u64(1);
+    let [a, b, c] = [(); 3].map(|()| *crate::ceremony::secret(random));
+    let root = <Fr as ark_ff::FftField>::get_root_of_unity(8).unwrap();
+    for (secrets, known) in [
+        ([Fr::ONE, b, c], Secret::Tau),
+        ([root, b, c], Secret::Tau),
+        ([Fr::from(-3) / Fr::from(7), b, c], Secret::Tau),
+        ([a, Fr::from(2), c], Secret::Alpha),
+        ([a, b, -b], Secret::Beta),
+    ] {
+        let mut powers = new(2).unwrap();
+        let (secrets, points) = (
+            secrets.map(zeroize::Zeroizing::new),
+            [G1Affine::generator(); 3],
+        );
+        let source = Source::Person { name: None };
+        let challenge = first_challenge(2);
+        super::super::contribute::apply(&mut powers, &challenge, &secrets, points, source, &Quiet);
+        let mut file = Vec::new();
+        crate::write(&powers, &mut file).unwrap();
+        let verdict = verify(&Ptau::parse(&file).unwrap(), random, &Quiet);
+        assert_eq!(verdict, Err(InvalidPowers::KnownSecret(known)));
+    }
+}

@@ -1,0 +1,160 @@
+//! Reads the files of circom and snarkjs. If a file is of another kind than the command needs, the error says what to do.
+
+use std::error::Error;
+use std::path::Path;
+
+use ark_bn254::Fr;
+use circom::{Calculator, Limits};
+use proof::files::{json, r1cs, wtns, zkey};
+use proof::key::{ProvingKey, VerifyingKey};
+use proof::r1cs::R1cs;
+use proof::verify::Proof;
+use ptau::Ptau;
+use zeroize::Zeroizing;
+
+use crate::error::CliError;
+use crate::paths;
+
+/// The kinds of files that users can confuse.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Source,
+    Constraints,
+    WitnessProgram,
+    Witness,
+    Powers,
+    ProvingKey,
+    VerifyingKey,
+    Proof,
+    Public,
+    Input,
+}
+
+impl Kind {
+    /// Guesses the kind of a file from its beginning.
+    fn of(bytes: &[u8]) -> Option<Self> {
+        let text = String::from_utf8_lossy(&bytes[..bytes.len().min(4096)]);
+        let text = text.trim_start();
+        Some(match bytes.get(..4)? {
+            b"r1cs" => Self::Constraints,
+            b"\0asm" => Self::WitnessProgram,
+            b"wtns" => Self::Witness,
+            b"ptau" => Self::Powers,
+            b"zkey" => Self::ProvingKey,
+            _ if text.starts_with('[') => Self::Public,
+            _ if text.contains("\"pi_a\"") => Self::Proof,
+            _ if text.contains("\"vk_") || text.contains("\"IC\"") => Self::VerifyingKey,
+            _ if text.starts_with('{') => Self::Input,
+            _ if text.contains("pragma circom") || text.contains("template ") => Self::Source,
+            _ => return None,
+        })
+    }
+
+    fn name(self) -> &'static str {
+        match self {
+            Self::Source => "Circom source code",
+            Self::Constraints => "constraints (.r1cs)",
+            Self::WitnessProgram => "a witness program (.wasm)",
+            Self::Witness => "a witness (.wtns)",
+            Self::Powers => "powers of tau (.ptau)",
+            Self::ProvingKey => "a proving key (.zkey)",
+            Self::VerifyingKey => "a verification key",
+            Self::Proof => "a proof",
+            Self::Public => "public inputs",
+            Self::Input => "another JSON object",
+        }
+    }
+
+    /// Returns advice for a user who passed a file of this kind instead of `expected`.
+    fn advice(self, expected: Self, path: &Path) -> String {
+        let path = path.display();
+        match (self, expected) {
+            (Self::Source, _) => format!("compile it with `circom {path} --r1cs --wasm`"),
+            (Self::Proof, Self::Public) | (Self::Public, Self::Proof) => {
+                "are the proof and the public inputs swapped?".to_owned()
+            }
+            (Self::Constraints, Self::ProvingKey | Self::VerifyingKey) => {
+                format!("create keys with `zk-prove setup --r1cs {path} --out keys`")
+            }
+            (Self::Input, Self::Witness) => {
+                format!("to compute the witness, pass `--wasm FILE --input {path}` instead")
+            }
+            _ => "see --help for the order of the arguments".to_owned(),
+        }
+    }
+}
+
+/// Parses the content of a file that should be of the kind `expected`.
+fn parse<'a, T, E: Error + Send + Sync + 'static>(
+    path: &Path,
+    bytes: &'a [u8],
+    expected: Kind,
+    read: impl FnOnce(&'a [u8]) -> Result<T, E>,
+) -> Result<T, CliError> {
+    read(bytes).map_err(|error| match Kind::of(bytes) {
+        // A damaged proof or verification key can look like any other JSON object. Then the parser's error is more exact.
+        Some(Kind::Input) if matches!(expected, Kind::Proof | Kind::VerifyingKey) => {
+            CliError::file(path)(error)
+        }
+        Some(found) if found != expected => CliError::WrongKind {
+            path: path.to_owned(),
+            found: found.name(),
+            expected: expected.name(),
+            advice: found.advice(expected, path),
+        },
+        _ => CliError::file(path)(error),
+    })
+}
+
+pub(crate) fn read_r1cs(path: &Path) -> Result<R1cs, CliError> {
+    Ok(parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)?.0)
+}
+
+pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
+    let read = |bytes| Calculator::new(bytes, Limits::default());
+    let bytes = paths::read(path)?;
+    parse(path, &bytes, Kind::WitnessProgram, read)
+}
+
+pub(crate) fn read_witness(path: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+    let bytes = Zeroizing::new(paths::read(path)?);
+    parse(path, &bytes, Kind::Witness, wtns::read).map(Zeroizing::new)
+}
+
+/// Parses the content of the `.ptau` file at `path`.
+pub(crate) fn parse_powers<'a>(path: &Path, bytes: &'a [u8]) -> Result<Ptau<'a>, CliError> {
+    parse(path, bytes, Kind::Powers, Ptau::parse)
+}
+
+/// Parses the content of the `.zkey` file at `path`.
+pub(crate) fn parse_key(path: &Path, bytes: &[u8]) -> Result<ProvingKey, CliError> {
+    parse(path, bytes, Kind::ProvingKey, zkey::read)
+}
+
+pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
+    parse_key(path, &paths::map(path)?)
+}
+
+/// Reads a verification key from a JSON file or a `.zkey` file. Also returns the proving key, if the file contains it.
+pub(crate) fn read_verifying_key(
+    path: &Path,
+) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {
+    let bytes = paths::read(path)?;
+    if Kind::of(&bytes) != Some(Kind::ProvingKey) {
+        return Ok((
+            parse(path, &bytes, Kind::VerifyingKey, json::read_verifying_key)?,
+            None,
+        ));
+    }
+    let key = parse_key(path, &bytes)?;
+    key.check()?;
+    Ok((key.verifying.clone(), Some(key)))
+}
+
+pub(crate) fn read_proof(path: &Path) -> Result<Proof, CliError> {
+    parse(path, &paths::read(path)?, Kind::Proof, json::read_proof)
+}
+
+pub(crate) fn read_public(path: &Path) -> Result<Vec<Fr>, CliError> {
+    parse(path, &paths::read(path)?, Kind::Public, json::read_public)
+}

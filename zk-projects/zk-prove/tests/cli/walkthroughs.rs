@@ -1,0 +1,57 @@
+//! Runs the commands in the documentation.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+
+use tempfile::TempDir;
+
+/// Beginnings of lines that are not run: the program is already built, circom may be missing, and the demo has its own test.
+const SKIPPED: [&str; 4] = ["cargo build ", "export PATH=", "circom ", "zk-prove demo"];
+
+/// Runs all `sh` blocks of a page as one script. A command must fail if its comment begins with `refused`; all others must succeed.
+fn run_page(page: &str) {
+    let sources = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let page = fs::read_to_string(sources.join(page)).unwrap();
+    let blocks = page.split("```sh\n").skip(1);
+    let lines = blocks.flat_map(|block| block.lines().take_while(|line| *line != "```"));
+    let lines = lines.filter(|line| !SKIPPED.iter().any(|start| line.starts_with(start)));
+    let script: Vec<_> = lines
+        .map(|line| match line.split_once("# refused") {
+            Some((command, _)) => format!("status=0; {command} || status=$?; [ $status = 1 ]"),
+            None => line.to_owned(),
+        })
+        .collect();
+    assert!(script.len() > 10, "the page has too few commands");
+    let place = TempDir::new().unwrap();
+    let programs = Path::new(env!("CARGO_BIN_EXE_zk-prove")).parent().unwrap();
+    let output = Command::new("bash")
+        .args(["-euxo", "pipefail", "-c", &script.join("\n")])
+        .current_dir(place.path())
+        .env(
+            "PATH",
+            format!("{}:{}", programs.display(), std::env::var("PATH").unwrap()),
+        )
+        .env("SOURCES", sources)
+        .env("TMPDIR", place.path())
+        .env("XDG_CACHE_HOME", place.path())
+        .env_remove("ZK_PROVE_DIR")
+        .env_remove("ZK_PROVE_STORE")
+        .output()
+        .unwrap();
+    assert!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+}
+
+#[test]
+fn walkthrough_of_the_toolkit_works() {
+    run_page("docs/zk-architecture.md");
+}
+
+#[test]
+fn walkthrough_of_a_ceremony_works() {
+    run_page("docs/zk-setup.md");
+}
