@@ -9,7 +9,7 @@ use wasmi::{
 };
 use zeroize::Zeroize;
 
-use super::{CircomError, Exception, Limits, WORDS, failed, number_of};
+use super::{CircomError, Exception, Limits, WORDS, failed, native, number_of};
 
 /// Largest total number of characters that are kept from the messages of a witness program.
 const MAX_CHARACTERS: usize = 1000;
@@ -71,6 +71,7 @@ impl Run {
             }
             _ => CircomError::Program(error),
         })?;
+        native::install(&mut store, instance).map_err(CircomError::Program)?;
         Ok(Self {
             store,
             instance,
@@ -115,11 +116,37 @@ impl Run {
         Ok(())
     }
 
+    /// Appends the values of the first `count` wires to `wires`.
+    pub(super) fn read_wires(
+        &mut self,
+        count: u32,
+        wires: &mut Vec<Fr>,
+    ) -> Result<(), CircomError> {
+        let shared: u32 = self.call("getSharedRWMemoryStart", ())?;
+        let get = self
+            .instance
+            .get_typed_func::<u32, ()>(&self.store, "getWitness");
+        let get = get.map_err(CircomError::Program)?;
+        for wire in 0..count {
+            get.call(&mut self.store, wire)
+                .map_err(|error| failed(error, self.limits, ""))?;
+            let number = native::read(self.memory(), shared).and_then(Fr::from_bigint);
+            wires.push(number.ok_or(CircomError::Field)?);
+        }
+        Ok(())
+    }
+
+    /// Returns the witness program's memory, which is empty if the program does not export it.
+    pub(super) fn memory(&mut self) -> &mut [u8] {
+        match self.instance.get_memory(&self.store, "memory") {
+            Some(memory) => memory.data_mut(&mut self.store),
+            None => &mut [],
+        }
+    }
+
     /// Wipes the witness program's memory, which can contain secrets.
     pub(super) fn wipe(mut self) {
-        if let Some(memory) = self.instance.get_memory(&self.store, "memory") {
-            memory.data_mut(&mut self.store).zeroize();
-        }
+        self.memory().zeroize();
     }
 }
 

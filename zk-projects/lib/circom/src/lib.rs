@@ -1,7 +1,7 @@
 //! Computes witnesses of circom's circuits without Node: runs the WebAssembly program that circom 2 writes beside the constraints.
 //!
 //! An interpreter (`wasmi`) runs the program with circom's calling convention. There is no paper; the convention is that of the JavaScript
-//! that circom writes next to the program.
+//! that circom writes next to the program. Native code replaces the program's field arithmetic.
 //!
 //! Before the circuit runs, the crate checks that each input is present once and has as many values as the circuit declares. A hostile
 //! program cannot run forever, because its steps and its memory are limited. It has no access to files or the network. Log messages of the
@@ -17,13 +17,14 @@
 //! getInputSignalSize(hash of "a")         how many values
 //! writeSharedRWMemory(j, word j of 3)     for its eight words
 //! setInputSignal(hash of "a", 0)          the last input starts the computation
-//! getWitness(i), readSharedRWMemory(j)    for each wire, its eight words
+//! getWitness(i)                           for each wire; its value is then in the shared memory
 //! ```
 //!
 //! A name is passed as its 64-bit FNV-1a hash, in two halves.
 
 mod input;
 mod instance;
+mod native;
 
 use std::fmt;
 
@@ -152,7 +153,11 @@ impl Calculator {
     pub fn new(wasm: &[u8], limits: Limits) -> Result<Self, CircomError> {
         let mut config = wasmi::Config::default();
         config.consume_fuel(true).allow_start_fn(false);
-        let module = Module::new(&Engine::new(&config), wasm).map_err(CircomError::Program)?;
+        let engine = Engine::new(&config);
+        let patched = native::patch(wasm).and_then(|wasm| Module::new(&engine, wasm).ok());
+        let module = patched
+            .map_or_else(|| Module::new(&engine, wasm), Ok)
+            .map_err(CircomError::Program)?;
         Ok(Self { module, limits })
     }
 
@@ -200,11 +205,7 @@ impl Calculator {
         }
         // Reserve the full capacity at once: a vector that grows would leave copies of secrets in memory.
         let mut wires = Zeroizing::new(Vec::with_capacity(count as usize));
-        for wire in 0..count {
-            program.call::<_, ()>("getWitness", (wire.cast_signed(),))?;
-            let number = Fr::from_bigint(program.shared_number()?);
-            wires.push(number.ok_or(CircomError::Field)?);
-        }
+        program.read_wires(count, &mut wires)?;
         Ok(wires)
     }
 }
