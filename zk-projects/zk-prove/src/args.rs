@@ -187,7 +187,7 @@ pub(crate) enum Groth16 {
     Prove(keys::CircomProve),
     /// Verify a proof; exit code 1 if it is invalid
     Verify {
-        /// Verification key: a JSON file, or the .zkey
+        /// Verification key: a JSON file, a .zkey, or the directory that `setup` wrote
         vkey: PathBuf,
         /// Public inputs, such as public.json
         public: PathBuf,

@@ -1,10 +1,11 @@
 //! Reads the files of circom and snarkjs. If a file is of another kind than the command needs, the error says what to do.
 
 use std::error::Error;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use ark_bn254::Fr;
 use circom::{Calculator, Limits};
+use program::KeyDirectory;
 use proof::files::{json, r1cs, wtns, zkey};
 use proof::key::{ProvingKey, VerifyingKey};
 use proof::r1cs::R1cs;
@@ -135,10 +136,19 @@ pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
     parse_key(path, &paths::map(path)?)
 }
 
-/// Reads a verification key from a JSON file or a `.zkey` file. Also returns the proving key, if the file contains it.
+/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`.
+pub(crate) fn key_file(path: &Path) -> PathBuf {
+    match path.is_dir() {
+        true => KeyDirectory::new(path).verification_key_path(),
+        false => path.to_owned(),
+    }
+}
+
+/// Reads a verification key from a JSON file, a `.zkey` file or a key directory. Also returns the proving key if the file contains it.
 pub(crate) fn read_verifying_key(
     path: &Path,
 ) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {
+    let path = &key_file(path);
     let bytes = paths::read(path)?;
     if Kind::of(&bytes) != Some(Kind::ProvingKey) {
         return Ok((

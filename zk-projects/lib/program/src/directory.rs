@@ -84,6 +84,9 @@ pub enum KeyDirectoryError {
     /// The directory has no complete key.
     #[error("there are no keys in {}: create them first (`setup`), or choose another directory", .0.display())]
     NoKeys(PathBuf),
+    /// The path names a file.
+    #[error("{} is a file: pass the directory that `setup` created", .0.display())]
+    NotADirectory(PathBuf),
     /// A file exists already.
     #[error("{path} exists and is not overwritten, because proofs and contracts may depend on it", path = .0.display())]
     Exists(PathBuf),
@@ -268,6 +271,9 @@ impl KeyDirectory {
         let path = self.manifest_path();
         let bytes = fs::read(&path).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => KeyDirectoryError::NoKeys(self.directory.clone()),
+            io::ErrorKind::NotADirectory => {
+                KeyDirectoryError::NotADirectory(self.directory.clone())
+            }
             _ => failed(&path)(source),
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;

@@ -68,10 +68,7 @@ fn verifier_source(
     statement: Option<&str>,
     insecure: bool,
 ) -> Result<String, CliError> {
-    let path = &match path.is_dir() {
-        true => KeyDirectory::new(path).verification_key_path(),
-        false => path.to_owned(),
-    };
+    let path = &formats::key_file(path);
     let (key, proving) = formats::read_verifying_key(path)?;
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
     let manifest = KeyDirectory::new(path.with_file_name(""))

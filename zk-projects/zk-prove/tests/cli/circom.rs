@@ -30,6 +30,7 @@ fn own_circuit_is_proved_with_two_commands() {
     let verify = "verify --keys keys --public public.json --json --proof";
     let verdict = json(&done(at, &format!("{verify} proof/proof.json")));
     assert_eq!(verdict["key"], "demo");
+    done(at, "groth16 verify keys public.json proof/proof.json");
     // This proof was created with another key.
     ends_with(1, at, &format!("{verify} proof.json"));
 }
@@ -86,6 +87,10 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
             "setup --r1cs circuit.r1cs",
         ),
         ("groth16 prove final.zkey input.json", "--input input.json"),
+        (
+            "verify --keys final.zkey --proof proof.json --public public.json",
+            "pass the directory",
+        ),
         ("ptau verify final.zkey", "contains a proving key"),
     ] {
         let said = ends_with(1, place.path(), command);
