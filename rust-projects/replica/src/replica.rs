@@ -138,15 +138,17 @@ impl Replica {
             configuration: machine.configuration().clone(),
         });
         let told_registry = Arc::clone(machine.registry());
+        let started_in = start.hard_state.term;
+        let core = Core::new(settings.raft.clone(), start, now.time, seed);
         let replica = Self {
-            started_in: start.hard_state.term,
-            core: Core::new(settings.raft.clone(), start, now.time, seed),
+            started_in,
             requests: Requests::default(),
             reads: Reads::new(boot),
             scripts: ScriptQueue::default(),
             decided: Decided::default(),
             disks: Disks::default(),
-            upkeep: Maintenance::new(applied.index, now.time),
+            upkeep: Maintenance::new(&core, now.time),
+            core,
             settings,
             now,
             clocks: Clocks::default(),

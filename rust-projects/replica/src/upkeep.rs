@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use commands::clock::SAVE_INTERVAL_MS;
-use raft::{Entry, Index, Input, LogId, NodeId, Time};
+use raft::{Core, Entry, Index, Input, LogId, NodeId, Time};
 
 use crate::backlog;
 use crate::machine::MachineError;
@@ -33,18 +33,22 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    pub(crate) fn new(applied: Index, now: Time) -> Self {
+    /// Creates the state for a server that starts with the log of `core`.
+    pub(crate) fn new(core: &Core, now: Time) -> Self {
+        let applied = core.applied();
+        let entries = core.entries().filter(|entry| entry.id.index <= applied);
+        let log_bytes = entries.map(Entry::size).sum();
         Self {
             next_expiry_check: now,
             next_read_report: now,
             proposed: 0,
             last_check: applied,
-            unflushed_bytes: 0,
+            unflushed_bytes: log_bytes,
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
             flushed: 0,
             trim_to: None,
-            log_bytes: 0,
+            log_bytes,
             pins: BTreeMap::new(),
         }
     }

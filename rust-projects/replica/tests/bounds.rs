@@ -224,3 +224,18 @@ fn expensive_requests_do_not_pile_up_in_the_log() {
         assert_eq!(cluster.read_stale(node, "GET count"), Reply::bulk("11"));
     }
 }
+
+#[test]
+fn entries_from_before_a_restart_count_for_the_log_limit() {
+    let limits = |settings: &mut replica::Settings| {
+        (settings.flush_bytes, settings.compact_bytes) = (5000, 10_000);
+        settings.keep_bytes = 100;
+    };
+    let mut cluster = Cluster::of(1, 1..=1, limits);
+    cluster.write(1, &set(6000));
+    assert_eq!(cluster.servers[&1].core().compacted().index, 0);
+    cluster.restart(1, limits);
+    cluster.pass(2000);
+    cluster.write(1, &set(6000));
+    assert!(cluster.servers[&1].core().compacted().index > 0);
+}
