@@ -103,6 +103,7 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
         ("syncs_total", stats.syncs),
         ("batches_total", stats.batches),
         ("stored_keys", stats.keys),
+        ("deleted_key_bytes", stats.deleted_key_bytes),
         ("segments", stats.segments as u64),
         ("disk_bytes", stats.disk_bytes),
         ("live_bytes", stats.live_bytes),

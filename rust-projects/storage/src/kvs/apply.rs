@@ -217,6 +217,7 @@ impl ApplyStep<'_> {
         self.writer
             .columns
             .change(key, old_len, version.value_len());
+        self.writer.key_memory.change(key, died, Some(version));
         if let Some(old) = died {
             self.shared.release_record(self.writer, &old, key.len());
         }

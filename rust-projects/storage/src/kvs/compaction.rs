@@ -30,7 +30,8 @@ use crate::{Error, Result, Seq};
 const PUBLISH_SLICE: usize = 256;
 /// Maximum total size of the segments that one compaction reads, in bytes; a single segment may be larger.
 const MOST_READ: u64 = 1 << 30;
-/// Minimum share of garbage in a segment, in percent. Compaction does not read segments with less garbage.
+/// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free scarce disk space or
+/// memory.
 const LEAST_GARBAGE: u64 = 10;
 /// Minimum garbage in bytes for which the active segment is ended early, if the disk has enough space.
 const LEAST_ACTIVE_GARBAGE: u64 = 1 << 20;
@@ -192,6 +193,14 @@ impl EngineInner {
         is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
     }
 
+    /// If deleted keys take too much memory, returns the share of garbage in percent from which a segment is compacted.
+    /// The more memory they take, the lower is the share.
+    fn least_garbage_for_memory(&self) -> Option<u64> {
+        let memory = lock(&self.writer).key_memory;
+        let allowed = memory.live.max(self.options.segment_bytes / 2);
+        (memory.deleted > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(memory.deleted))
+    }
+
     /// Ends the active segment before it is full, so that compaction can free its garbage. Does so only if disk space
     /// is scarce, or if the engine `is_idle` and this garbage is larger than all live data.
     pub(super) fn end_wasteful_segment(&self, is_idle: bool) -> Result<()> {
@@ -217,7 +226,7 @@ impl EngineInner {
 
     /// Returns the segments to compact now. These are the segments without live records and, if the share of garbage in
     /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage. If disk space is
-    /// scarce, less garbage is enough.
+    /// scarce, or deleted keys take too much memory, less garbage is enough.
     fn victims(&self) -> Vec<Arc<Segment>> {
         let active = lock(&self.writer).active.id();
         let oldest = self.snapshots.oldest();
@@ -234,6 +243,7 @@ impl EngineInner {
         let least = scarce
             .into_iter()
             .chain(overall.then_some(LEAST_GARBAGE))
+            .chain(self.least_garbage_for_memory().filter(|_| scarce.is_none()))
             .min();
         let is_wasteful = |segment: &Segment| {
             segment.live_bytes() == 0 || least.is_some_and(|least| share(segment) >= least)
@@ -455,6 +465,7 @@ impl EngineInner {
         }
         self.index.remove(key, || self.positions());
         self.release_record(writer, &entry.version(), key.len());
+        writer.key_memory.change(key, Some(entry.version()), None);
         true
     }
 }

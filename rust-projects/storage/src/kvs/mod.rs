@@ -180,8 +180,10 @@ impl LogEngine {
         let oldest_snapshot = shared.snapshots.oldest();
         let pinned = counters.pinned_bytes.load(Ordering::Relaxed);
         let failure = lock(&shared.maintenance_error).clone();
+        let deleted_key_bytes = lock(&shared.writer).key_memory.deleted;
         Stats {
             keys: counters.keys.load(Ordering::Relaxed),
+            deleted_key_bytes,
             segments: segments.len(),
             disk_bytes: segments.iter().map(|segment| segment.size()).sum(),
             live_bytes: live.sum(),
@@ -302,6 +304,7 @@ fn share(
             ranges: recovered.ranges,
             next_range,
             columns: recovered.columns,
+            key_memory: recovered.key_memory,
             spare: Vec::new(),
         }),
         committer: Mutex::default(),

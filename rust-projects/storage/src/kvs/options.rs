@@ -108,6 +108,8 @@ pub struct CutTail {
 pub struct Stats {
     /// Number of keys that have a value.
     pub keys: u64,
+    /// Approximate memory of the deleted keys that are still in the index, in bytes.
+    pub deleted_key_bytes: u64,
     /// Number of segments on disk.
     pub segments: usize,
     /// Total size of all segments in bytes.

@@ -20,7 +20,7 @@ use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
 use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
 use super::segment_list;
-use super::shared::{Columns, RangeDeletion, put_len, tombstone_len};
+use super::shared::{Columns, KeyMemory, RangeDeletion, put_len, tombstone_len};
 use super::sweep::RangeSweep;
 use crate::file::FileSystem;
 use crate::log;
@@ -37,6 +37,7 @@ pub(super) struct Recovered {
     pub(super) index: Index,
     pub(super) keys: u64,
     pub(super) columns: Columns,
+    pub(super) key_memory: KeyMemory,
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     /// Largest sequence number in the data directory.
     pub(super) seq: Seq,
@@ -92,6 +93,7 @@ pub(super) fn recover(file_system: &Arc<dyn FileSystem>, dir: &Path) -> Result<R
         index: merged.index,
         keys: merged.keys,
         columns: merged.columns,
+        key_memory: merged.key_memory,
         ranges: merged.ranges,
         seq,
         recovery,
@@ -260,6 +262,7 @@ struct Merged {
     index: Index,
     keys: u64,
     columns: Columns,
+    key_memory: KeyMemory,
     ranges: BTreeMap<u32, RangeDeletion>,
     /// For each segment id, the total length in bytes of the records that are not superseded.
     live: HashMap<u32, i64>,
@@ -287,6 +290,11 @@ impl<'a> Merge<'a> {
 
     fn run(mut self) -> Merged {
         let mut builder = Builder::default();
+        let mut key_memory = KeyMemory::default();
+        let mut push = |key, version, stale| {
+            key_memory.change(key, None, Some(version));
+            builder.push(key, version, stale);
+        };
         let mut live: HashMap<u32, i64> = HashMap::new();
         let (mut keys, mut columns) = (0, Columns::new());
         while let Some(Reverse((key, _))) = self.heap.peek().copied() {
@@ -295,7 +303,7 @@ impl<'a> Merge<'a> {
             match range.filter(|(_, range)| range.seq > newest.seq) {
                 Some((id, _)) if puts > 0 => {
                     let seq = self.ranges.take_key(id);
-                    builder.push(key, Version::range_tombstone(seq, id as u32), puts);
+                    push(key, Version::range_tombstone(seq, id as u32), puts);
                 }
                 Some(_) => {}
                 None if newest.is_put() => {
@@ -303,11 +311,11 @@ impl<'a> Merge<'a> {
                     columns.change(key, None, newest.value_len());
                     let len = put_len(key.len(), newest.value_len().unwrap_or(0));
                     *live.entry(newest.segment).or_default() += len as i64;
-                    builder.push(key, newest, puts - 1);
+                    push(key, newest, puts - 1);
                 }
                 None if puts > 0 => {
                     *live.entry(newest.segment).or_default() += tombstone_len(key.len()) as i64;
-                    builder.push(key, newest, puts);
+                    push(key, newest, puts);
                 }
                 // A tombstone that hides no record is dropped.
                 None => {}
@@ -318,6 +326,7 @@ impl<'a> Merge<'a> {
             index: builder.finish(),
             keys,
             columns,
+            key_memory,
             ranges,
             live,
             totals: self.totals,

@@ -100,6 +100,7 @@ pub(super) struct Writer {
     pub(super) ranges: BTreeMap<u32, RangeDeletion>,
     pub(super) next_range: u32,
     pub(super) columns: Columns,
+    pub(super) key_memory: KeyMemory,
     /// The memory of a large frame that was written, for reuse by the next frame.
     pub(super) spare: Vec<u8>,
 }
@@ -121,6 +122,37 @@ impl Columns {
     pub(super) fn change(&mut self, key: &[u8], old: Option<usize>, new: Option<usize>) {
         if let Some(&column) = key.first() {
             self.0[usize::from(column)].change(key, old, new);
+        }
+    }
+}
+
+/// The approximate memory of the keys in the index, in bytes.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct KeyMemory {
+    pub(super) live: u64,
+    /// A deleted key stays in the index until compaction has removed all its values.
+    pub(super) deleted: u64,
+}
+
+impl KeyMemory {
+    /// Approximate memory of an index entry in addition to its key, in bytes.
+    const ENTRY_BYTES: u64 = 60;
+
+    /// Counts a change of the newest version of `key`. `None` means that the key is not in the index.
+    pub(super) fn change(&mut self, key: &[u8], old: Option<Version>, new: Option<Version>) {
+        let bytes = Self::ENTRY_BYTES + key.len() as u64;
+        if let Some(new) = new {
+            *self.counter(new) += bytes;
+        }
+        if let Some(old) = old {
+            *self.counter(old) -= bytes;
+        }
+    }
+
+    fn counter(&mut self, version: Version) -> &mut u64 {
+        match version.is_put() {
+            true => &mut self.live,
+            false => &mut self.deleted,
         }
     }
 }
