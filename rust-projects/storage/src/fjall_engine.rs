@@ -15,6 +15,8 @@
 //!
 //! - A full disk poisons the engine, because fjall cannot undo a write that it began; reads still work.
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
+//! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`] skips those before
+//!   its first key, if an earlier scan has read them.
 //! - A checkpoint exports a snapshot: it takes as long as writing all pairs again.
 //! - The directory stays locked while a snapshot exists, because the snapshot keeps the files open.
 //!
@@ -29,13 +31,14 @@
 
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 
 use crate::file::{DirLock, FileSystem, RealFs};
 use crate::flush::{Backend, Flusher, flatten};
+use crate::occupied::{Occupied, Span, successor};
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
     KeyRange, Keys, Limits, Op, Owner, Reader, Result, Seq, Snapshots, SyncPolicy,
@@ -62,6 +65,8 @@ struct Store {
     keyspace: Keyspace,
     database: Database,
     dir: PathBuf,
+    /// Describes the latest state, so a writer holds the lock until its batch is applied.
+    occupied: Mutex<Occupied>,
     // Last field, so that fjall closes its files before the lock is released.
     _lock: Box<dyn DirLock>,
 }
@@ -71,11 +76,19 @@ impl Store {
         translate(op, &self.dir, error)
     }
 
+    fn occupied(&self) -> MutexGuard<'_, Occupied> {
+        self.occupied.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn apply(&self, batch: &Batch, latest: &View) -> Result<()> {
+        let mut occupied = self.occupied();
         let mut changes = self.database.batch();
         for (key, value) in flatten(batch, |range| latest.keys(range, Direction::Forward))? {
             match value {
-                Some(value) => changes.insert(&self.keyspace, tagged(&key), &value[..]),
+                Some(value) => {
+                    occupied.put(tagged(&key));
+                    changes.insert(&self.keyspace, tagged(&key), &value[..]);
+                }
                 None => changes.remove(&self.keyspace, tagged(&key)),
             }
         }
@@ -114,17 +127,36 @@ fn untagged(key: &[u8]) -> Bytes {
     Bytes::copy_from_slice(key.get(1..).unwrap_or_default())
 }
 
-fn tagged_bounds(range: &KeyRange) -> (Bound<Vec<u8>>, Bound<Vec<u8>>) {
+fn tagged_span(range: &KeyRange) -> Span {
     let (start, end) = range.as_slices();
     let start = match start.map(tagged) {
-        Bound::Unbounded => Bound::Included(vec![KEY_TAG]),
-        bound => bound,
+        Bound::Included(key) => key,
+        Bound::Excluded(key) => successor(&key),
+        Bound::Unbounded => vec![KEY_TAG],
     };
     let end = match end.map(tagged) {
-        Bound::Unbounded => Bound::Excluded(vec![KEY_TAG + 1]),
-        bound => bound,
+        Bound::Included(key) => successor(&key),
+        Bound::Excluded(key) => key,
+        Bound::Unbounded => vec![KEY_TAG + 1],
     };
-    (start, end)
+    start..end
+}
+
+/// Returns a range that contains the same stored keys as `span`, with bounds that are not longer than a stored key.
+/// fjall panics on longer bounds.
+fn short_range(span: &Span) -> KeyRange {
+    let longest = KEY_BYTES + 1;
+    let cut = |key: &[u8]| Bytes::copy_from_slice(&key[..key.len().min(longest)]);
+    KeyRange {
+        start: match span.start.len() > longest {
+            true => Bound::Excluded(cut(&span.start)),
+            false => Bound::Included(cut(&span.start)),
+        },
+        end: match span.end.len() > longest {
+            true => Bound::Included(cut(&span.end)),
+            false => Bound::Excluded(cut(&span.end)),
+        },
+    }
 }
 
 /// A snapshot of the engine.
@@ -145,14 +177,14 @@ impl View {
 
     fn guards(
         &self,
-        range: &KeyRange,
+        span: &Span,
         direction: Direction,
     ) -> Box<dyn Iterator<Item = fjall::Guard> + Send> {
+        let range = short_range(span);
         if range.is_empty() {
             return Box::new(std::iter::empty());
         }
-        let bounds = tagged_bounds(range);
-        let guards = self.snapshot.range(&self.store.keyspace, bounds);
+        let guards = self.snapshot.range(&self.store.keyspace, range);
         match direction {
             Direction::Forward => Box::new(guards),
             Direction::Reverse => Box::new(guards.rev()),
@@ -161,7 +193,7 @@ impl View {
 
     fn entries(&self, range: &KeyRange, direction: Direction) -> Entries<'static> {
         let store = Arc::clone(&self.store);
-        let entries = self.guards(range, direction);
+        let entries = self.guards(&tagged_span(range), direction);
         Box::new(entries.map(move |guard| match guard.into_inner() {
             Ok((key, value)) => Ok((untagged(&key), Bytes::copy_from_slice(&value))),
             Err(error) => Err(store.fail("read", error)),
@@ -169,8 +201,12 @@ impl View {
     }
 
     fn keys(&self, range: &KeyRange, direction: Direction) -> Keys<'static> {
+        self.keys_in(&tagged_span(range), direction)
+    }
+
+    fn keys_in(&self, span: &Span, direction: Direction) -> Keys<'static> {
         let store = Arc::clone(&self.store);
-        let keys = self.guards(range, direction);
+        let keys = self.guards(span, direction);
         Box::new(keys.map(move |guard| match guard.key() {
             Ok(key) => Ok(untagged(&key)),
             Err(error) => Err(store.fail("read", error)),
@@ -218,7 +254,16 @@ impl Reader for Latest {
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        View::latest(&self.0).keys(range, direction)
+        let mut occupied = self.0.occupied();
+        let view = View::latest(&self.0);
+        let first = |span: &Span| {
+            let key = view.keys_in(span, direction).next().transpose()?;
+            Ok(key.map(|key| tagged(&key)))
+        };
+        match occupied.trim(tagged_span(range), direction, first) {
+            Ok(span) => view.keys_in(&span, direction),
+            Err(error) => Box::new(std::iter::once(Err(error))),
+        }
     }
 }
 
@@ -277,6 +322,7 @@ impl FjallEngine {
             keyspace: database.keyspace("default", options).map_err(fail)?,
             database,
             dir: dir.to_owned(),
+            occupied: Mutex::new(Occupied::new(tagged_span(&KeyRange::all()))),
             _lock: lock,
         });
         // A killed process may have left data in the page cache only: sync it before readers see it.
@@ -414,6 +460,30 @@ impl Checkpoint for FjallEngine {
 mod tests {
     use super::*;
     use crate::Checkpoint;
+
+    #[test]
+    fn fjall_accepts_range_bounds_longer_than_a_key() {
+        let dir = tempfile::tempdir().unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Never).unwrap();
+        let key = |len| Bytes::from(vec![b'k'; len]);
+        let stored = [key(KEY_BYTES - 1), key(KEY_BYTES), Bytes::from("z")];
+        stored.iter().for_each(|key| engine.put(key, b"").unwrap());
+        let bounds = (KEY_BYTES - 1..KEY_BYTES + 3)
+            .flat_map(|len| [Bound::Included(key(len)), Bound::Excluded(key(len))])
+            .chain([Bound::Unbounded]);
+        for start in bounds.clone() {
+            for end in bounds.clone() {
+                let start = start.clone();
+                let range = KeyRange { start, end };
+                let expected = stored.iter().filter(|key| range.contains(key)).count();
+                for direction in [Direction::Forward, Direction::Reverse] {
+                    assert_eq!(engine.scan(&range, direction).count(), expected);
+                    let keys = engine.latest().scan_keys(&range, direction);
+                    assert_eq!(keys.count(), expected);
+                }
+            }
+        }
+    }
 
     #[test]
     fn fjall_checkpoint_without_identity_file_is_refused() {

@@ -27,6 +27,7 @@ mod identity;
 pub mod kvs;
 pub mod log;
 pub mod memory;
+mod occupied;
 mod range;
 pub mod sled_engine;
 

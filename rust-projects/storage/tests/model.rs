@@ -200,7 +200,10 @@ impl<S: Subject<Engine: Durability>> Run<S> {
                 let keys: Vec<_> = keys.iter().map(|key| &key[..]).collect();
                 assert_eq!(engine.multi_get(&keys).unwrap(), expected);
             }
-            Step::Scan(range, direction) => check(engine, model, &range, direction),
+            Step::Scan(range, direction) => {
+                check(engine, model, &range, direction);
+                check(engine.latest(), model, &range, direction);
+            }
             Step::Snapshot => {
                 let snapshot = (self.snapshot)(engine);
                 self.snapshots.extend(snapshot.map(|s| (s, model.clone())));
@@ -227,6 +230,12 @@ impl<S: Subject<Engine: Durability>> Run<S> {
     fn check_all(&self) {
         let all = KeyRange::all();
         check(self.engine(), &self.model, &all, Direction::Forward);
+        check(
+            self.engine().latest(),
+            &self.model,
+            &all,
+            Direction::Reverse,
+        );
     }
 }
 
