@@ -65,6 +65,11 @@ pub enum DataDirError {
     /// The directory does not belong to a node of a cluster.
     #[error("{} is not the data directory of a node that belongs to a cluster", .0.display())]
     NoNode(PathBuf),
+    /// The node is not a member according to its own log.
+    #[error(
+        "node {0} was removed from its cluster, or has not finished joining it: use the data directory of another node, or restore a backup"
+    )]
+    NotMember(NodeId),
     /// The log lost entries that this node may have acknowledged.
     #[error(
         "{what}; this node must not vote any more: replace it with a new one that has an empty directory and another id"

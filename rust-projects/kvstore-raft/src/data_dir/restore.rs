@@ -93,7 +93,7 @@ pub struct RecoveryReport {
 /// nodes is lost permanently. The cluster gets a new id, so that it refuses nodes of the old cluster that come back.
 ///
 /// # Errors
-/// [`DataDirError::NoNode`]; the log is damaged; errors of the engine and the log.
+/// [`DataDirError::NoNode`]; [`DataDirError::NotMember`]; the log is damaged; errors of the engine and the log.
 pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let identity = Identity::read(dir)?.filter(|identity| identity.cluster.is_some());
     let identity = identity.ok_or_else(|| DataDirError::NoNode(dir.to_owned()))?;
@@ -103,7 +103,11 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     let settings = Settings::new(node);
     let (replica, mut log) = open(dir, &identity, settings, SEGMENT_BYTES, Arc::clone(&engine))?;
     let core = replica.core();
-    let members = core.configuration().1.members().collect();
+    let members: Vec<_> = core.configuration().1.members().collect();
+    // A node that applies its own removal stops, so it could never start again.
+    if !members.contains(&node) {
+        return Err(DataDirError::NotMember(node));
+    }
     let last = core.last();
     let term = core.hard_state().term.max(last.term) + 1;
     let alone = Entry {
@@ -142,6 +146,34 @@ mod tests {
     use std::fs;
 
     use super::*;
+
+    #[test]
+    fn unsafe_recovery_refuses_a_removed_node() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut identity = Identity::new("c", 1).unwrap();
+        identity.founders = [(1, identity.incarnation), (2, 5)].into();
+        identity.cluster = Some(7);
+        identity.write(dir.path()).unwrap();
+        let removal = Write {
+            hard_state: Some(HardState {
+                term: 1,
+                voted_for: None,
+            }),
+            entries: vec![Entry {
+                id: LogId::new(1, 1),
+                payload: Payload::Configuration(Configuration::of_voters([2])),
+            }],
+            ..Write::default()
+        };
+        let options = raft_log::Options::default();
+        let (mut log, _) = RaftLog::open(Arc::new(RealFs), &log_dir(dir.path()), options).unwrap();
+        log.append(&[(GROUP, removal)]).unwrap();
+        log.close().unwrap();
+        let error = recover(dir.path()).unwrap_err();
+        assert!(matches!(error, DataDirError::NotMember(1)), "{error}");
+        let identity = Identity::read(dir.path()).unwrap().unwrap();
+        assert_eq!(identity.cluster, Some(7));
+    }
 
     #[test]
     fn unsafe_recovery_can_be_repeated_after_an_interruption() {
