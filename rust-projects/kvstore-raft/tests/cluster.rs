@@ -91,6 +91,12 @@ fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
     let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
     assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
     nodes[1].terminate().unwrap();
+    damage_value(&place, removes_hints);
+    (place, nodes)
+}
+
+/// Changes one byte of the value `precious` on the disk of node 2.
+fn damage_value(place: &Place, removes_hints: bool) {
     for file in std::fs::read_dir(place.data_dir(2).join("state")).unwrap() {
         let path = file.unwrap().path();
         match path.extension().and_then(|extension| extension.to_str()) {
@@ -105,7 +111,6 @@ fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
             _ => {}
         }
     }
-    (place, nodes)
 }
 
 /// Starts node 2, and checks that it repairs itself and has `value`.
@@ -129,6 +134,26 @@ fn read_of_a_damaged_value_waits_for_the_repair() {
         Reply::bulk("precious")
     );
     place.logs(2, "repaired the state");
+}
+
+#[test]
+fn stale_reads_do_not_return_older_data_after_a_repair() {
+    let place = place(3, 3);
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    assert_eq!(place.ask(1, &["SET", "photo", "old"]), Reply::OK);
+    nodes[0].terminate().unwrap();
+    assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
+    nodes[1].terminate().unwrap();
+    nodes[2].kill();
+    damage_value(&place, false);
+    nodes[0].restart().unwrap();
+    nodes[1].restart().unwrap();
+    let mut client = connect(place.port(2));
+    call(&mut client, &["READONLY"]);
+    let value = until("the read gets a value", || {
+        Some(call(&mut client, &["GET", "photo"])).filter(|reply| !matches!(reply, Reply::Error(_)))
+    });
+    assert_eq!(value, Reply::bulk("precious"));
 }
 
 #[test]

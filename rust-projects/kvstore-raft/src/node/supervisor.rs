@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use proto::peer as pb;
 use proto::peer::peer_client::PeerClient;
-use raft::NodeId;
+use raft::{Index, NodeId};
 use replica::{Settings, Stop};
 use tokio::runtime::Handle;
 use tonic::transport::Channel;
@@ -49,8 +49,9 @@ pub(crate) struct Supervisor {
 impl Supervisor {
     /// Runs the node until it is stopped or fails. Must be called on a blocking thread of the runtime.
     pub(crate) fn run(self) -> Result<Stop, NodeError> {
+        let mut ever_applied = 0;
         loop {
-            let error = match self.run_replica() {
+            let error = match self.run_replica(&mut ever_applied) {
                 Err(error) if error.needs_new_state() => error,
                 ended => return ended,
             };
@@ -72,7 +73,7 @@ impl Supervisor {
         }
     }
 
-    fn run_replica(&self) -> Result<Stop, NodeError> {
+    fn run_replica(&self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
         let (config, started) = (&self.config, Instant::now());
         let identity = self.shared.look().identity.clone();
         let (settings, engine) = (self.settings.clone(), self.states.engine()?);
@@ -96,7 +97,7 @@ impl Supervisor {
         )?;
         let incoming = Arc::clone(&self.incoming);
         let disk = (log, self.states.clone());
-        Node::new(replica, disk, peers, shared, inbox, incoming, started).run()
+        Node::new(replica, disk, peers, shared, inbox, incoming, started).run(ever_applied)
     }
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.

@@ -17,7 +17,7 @@ use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
     Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
-    StateEngine, Stop,
+    Request, StateEngine, Stop,
 };
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
@@ -123,6 +123,8 @@ pub(crate) struct Node {
     actions: Vec<Actions>,
     /// The reason why the replica asked the node to stop; `None` while the node runs.
     stop: Option<Stop>,
+    /// The last entry that was applied before a repair. The repaired state may be older.
+    applied_before_repair: Index,
 }
 
 /// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
@@ -172,6 +174,7 @@ impl Node {
             standing: Leadership::default(),
             actions: Vec::new(),
             stop: None,
+            applied_before_repair: 0,
         };
         let registry = Arc::clone(node.replica.machine().registry());
         node.peers.learn(&registry);
@@ -180,11 +183,20 @@ impl Node {
         node
     }
 
-    /// Runs the node on the current thread until it is stopped or fails.
-    pub(super) fn run(mut self) -> Result<Stop, NodeError> {
+    /// Runs the node on the current thread until it is stopped or fails. `ever_applied` is the last entry that this process has applied;
+    /// the function updates it.
+    pub(super) fn run(mut self, ever_applied: &mut Index) -> Result<Stop, NodeError> {
+        self.applied_before_repair = *ever_applied;
+        let ended = self.serve();
+        *ever_applied = (*ever_applied).max(self.replica.machine().applied().index);
+        let why = ended?;
+        self.close()?;
+        Ok(why)
+    }
+
+    fn serve(&mut self) -> Result<Stop, NodeError> {
         loop {
             if let Some(why) = self.stop {
-                self.close()?;
                 return Ok(why);
             }
             let now = self.now();
@@ -265,8 +277,7 @@ impl Node {
                     decided.push((client, changes));
                 }
                 NodeRequest::Execute(Consistency::StaleRead, request, answer) => {
-                    let replies = self.replica.read_stale(&request)?;
-                    answer.tell(Answer::Replies(replies));
+                    self.read_stale(request, answer)?;
                 }
                 NodeRequest::Peer(from, message) => self.step(Event::Peer(from, message))?,
                 NodeRequest::Connected => self.peers.learn(self.replica.machine().registry()),
@@ -303,6 +314,16 @@ impl Node {
         if !decided.is_empty() {
             self.step(Event::Decided(decided))?;
         }
+        Ok(())
+    }
+
+    /// Answers a stale read at once. If clients may have seen a newer state before a repair, asks the leader as for other reads.
+    fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
+        if self.replica.machine().applied().index < self.applied_before_repair {
+            let client = self.client(answer, None);
+            return self.step(Event::Read(client, request));
+        }
+        answer.tell(Answer::Replies(self.replica.read_stale(&request)?));
         Ok(())
     }
 
