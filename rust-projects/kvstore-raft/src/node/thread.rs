@@ -323,7 +323,7 @@ impl Node {
     fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
         if self.replica.machine().applied().index < self.applied_before_repair {
             let client = self.client(answer, None);
-            return self.step(Event::Read(client, request));
+            return self.step(Event::Read(vec![(client, request)]));
         }
         answer.tell(Answer::Replies(self.replica.read_stale(&request)?));
         Ok(())
