@@ -87,6 +87,13 @@ pub(crate) enum Command {
     /// Prove and verify with the files of any circuit
     #[command(subcommand)]
     Groth16(Groth16),
+    /// Prove membership with Halo2, which needs no ceremony for the circuit; a separate program
+    Halo2(crate::outside::Forwarded),
+    /// Prove any number of changes of a tree in one proof, with Nova; a separate program
+    Fold(crate::outside::Forwarded),
+    /// Measure all proof systems that are built, and write a page that compares them
+    #[command(after_help = crate::compare::EXAMPLES)]
+    Compare(crate::compare::Compare),
     /// Run the applications on a temporary local EVM and print times and gas
     Demo {
         /// Name of one application, as in `zk-prove list`. Default: all

@@ -34,6 +34,12 @@ pub(crate) enum CliError {
         path: PathBuf,
         source: io::Error,
     },
+    #[error(
+        "`zk-prove {0}` is not built: run `cargo build --release --manifest-path zk-projects/systems/Cargo.toml` in the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory"
+    )]
+    NotBuilt(&'static str),
+    #[error("cannot measure {system}: {problem}")]
+    Compare { system: String, problem: String },
     #[error("{} is in use by another zk-prove: try again when it has finished", .0.display())]
     InUse(PathBuf),
     #[error("{} exists and is not overwritten: choose another name", .0.display())]

@@ -18,16 +18,19 @@
 //!   prover: a statement with its loaded key                           formats: the files of circom and snarkjs
 //!   devnet: a directory with a local EVM, contracts and keys          apps: the applications in it      demo: all of them
 //!   stores: the locations of the applications' data
+//!   outside: proof systems that are separate programs                 compare: the costs of all proof systems
 //! ```
 
 mod apps;
 mod args;
 mod commands;
+mod compare;
 mod demo;
 mod devnet;
 mod error;
 mod formats;
 mod output;
+mod outside;
 mod paths;
 mod progress;
 mod prover;

@@ -4,6 +4,8 @@
 
 #[path = "cli/circom.rs"]
 mod circom;
+#[path = "cli/systems.rs"]
+mod systems;
 #[path = "cli/walkthroughs.rs"]
 mod walkthroughs;
 

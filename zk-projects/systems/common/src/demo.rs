@@ -1,0 +1,116 @@
+//! The command `demo`: runs the other commands of the same program, each in a process of its own.
+
+use std::path::PathBuf;
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use rand::Rng;
+use rand::rngs::OsRng;
+use serde_json::{Value, json};
+use tempfile::TempDir;
+
+use crate::files;
+use crate::output::{Report, progress};
+
+/// A running demo, with a temporary directory for its files.
+#[derive(Debug)]
+pub struct Demo {
+    command: &'static str,
+    directory: TempDir,
+    json: bool,
+    steps: Vec<Value>,
+}
+
+impl Demo {
+    /// Starts a demo of `zk-prove COMMAND`. Unless `json` is true, each step is printed when it ends.
+    pub fn new(command: &'static str, json: bool) -> Result<Self> {
+        Ok(Self {
+            command,
+            directory: tempfile::tempdir().context("cannot create a temporary directory")?,
+            json,
+            steps: Vec::new(),
+        })
+    }
+
+    /// Returns the path of a file in the demo's directory.
+    #[must_use]
+    pub fn path(&self, name: &str) -> PathBuf {
+        self.directory.path().join(name)
+    }
+
+    /// Writes a file that only its owner can read.
+    pub fn write(&self, name: &str, content: &str) -> Result<()> {
+        Ok(secrets::write_new(&self.path(name), content.as_bytes())?)
+    }
+
+    /// Runs a command that must succeed. `arguments` are separated by spaces.
+    pub fn run(&mut self, arguments: &str) -> Result<()> {
+        self.step(arguments, true)
+    }
+
+    /// Runs a verification that must refuse the proof.
+    pub fn run_refused(&mut self, arguments: &str) -> Result<()> {
+        self.step(arguments, false)
+    }
+
+    /// Runs `setup`, `prove` with the options `inputs`, and `verify`. Then verifies the proof with one changed byte, and with one changed
+    /// digit in the public inputs. Leaves `keys`, `proof.json`, `public.json`, `changed-proof.json` and `changed-public.json`.
+    pub fn prove_and_verify(&mut self, inputs: &str) -> Result<()> {
+        self.run("setup --out keys")?;
+        self.run(&format!("prove --keys keys {inputs} --out ."))?;
+        self.run("verify --keys keys --proof proof.json --public public.json")?;
+        self.change_digit("proof.json", |text, at| {
+            text.find("0x").is_some_and(|start| at > start)
+        })?;
+        self.run_refused("verify --keys keys --proof changed-proof.json --public public.json")?;
+        // Only the last digit of a number is changed, so that the number remains a field element.
+        self.change_digit("public.json", |text, at| text[at + 1..].starts_with('"'))?;
+        self.run_refused("verify --keys keys --proof proof.json --public changed-public.json")
+    }
+
+    /// Copies a file to `changed-NAME`, and changes a random digit among those at which `allowed` returns true.
+    fn change_digit(&self, name: &str, allowed: impl Fn(&str, usize) -> bool) -> Result<()> {
+        let text = String::from_utf8(files::read(&self.path(name))?)?;
+        let digits = text.match_indices(|c: char| c.is_ascii_digit());
+        let digits = digits.map(|(at, _)| at).filter(|at| allowed(&text, *at));
+        let digits: Vec<usize> = digits.collect();
+        let mut bytes = text.into_bytes();
+        bytes[digits[OsRng.gen_range(0..digits.len())]] ^= 1;
+        files::write(&self.path(&format!("changed-{name}")), bytes)
+    }
+
+    fn step(&mut self, arguments: &str, must_succeed: bool) -> Result<()> {
+        let line = format!("zk-prove {} {arguments}", self.command);
+        progress(&format!("{line} ..."));
+        let output = Command::new(std::env::current_exe()?)
+            .args(arguments.split(' '))
+            .args(self.json.then_some("--json"))
+            .current_dir(self.directory.path())
+            .output()
+            .with_context(|| format!("cannot start `{line}`"))?;
+        progress("");
+        let result = String::from_utf8_lossy(&output.stdout);
+        // A refusal is a result on standard output. An error or a crash does not count as one.
+        ensure!(
+            output.status.success() == must_succeed && !result.is_empty(),
+            "`{line}` had an unexpected result: {result}{}",
+            String::from_utf8_lossy(&output.stderr)
+        );
+        if self.json {
+            let result: Value = serde_json::from_str(&result)?;
+            self.steps
+                .push(json!({ "command": line, "result": result }));
+        } else {
+            let lines = result.lines().filter(|line| !line.starts_with("WARNING"));
+            println!("$ {line}\n{}\n", lines.collect::<Vec<_>>().join("\n"));
+        }
+        Ok(())
+    }
+
+    /// Ends the demo and deletes its files.
+    #[must_use]
+    pub fn finish(self) -> Report {
+        let text = "The valid proof was accepted, and every changed proof or input was refused.";
+        Report::new(text, json!({ "steps": self.steps })).with_key(proof::key::Origin::Insecure)
+    }
+}

@@ -1,0 +1,78 @@
+//! The files of proofs and inputs.
+
+use std::fs;
+use std::io::{self, Read};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, anyhow, ensure};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+/// The content of `proof.json`.
+#[derive(Serialize, Deserialize)]
+struct ProofFile {
+    protocol: String,
+    /// Hexadecimal, with the prefix `0x`.
+    proof: String,
+}
+
+/// Reads a whole file.
+pub fn read(path: &Path) -> Result<Vec<u8>> {
+    fs::read(path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// Reads a file with secrets, which only its owner may be able to open. The path `-` means standard input.
+pub fn read_secret(path: &Path) -> Result<Zeroizing<Vec<u8>>> {
+    if path != Path::new("-") {
+        let bytes = secrets::read_private(path).map_err(|error| anyhow!("{error}"))?;
+        return Ok(Zeroizing::new(bytes));
+    }
+    let mut bytes = Zeroizing::new(Vec::new());
+    let read = io::stdin().read_to_end(&mut bytes);
+    read.context("cannot read standard input")?;
+    Ok(bytes)
+}
+
+/// Writes a file, and creates its directory if necessary. The file gets its name only when it is complete.
+pub fn write(path: &Path, bytes: impl AsRef<[u8]>) -> Result<()> {
+    let unfinished = path.with_added_extension("unfinished");
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(&unfinished, bytes))
+        .and_then(|()| fs::rename(&unfinished, path))
+        .with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// Writes `proof.json` and `public.json` into `directory`, and returns their paths.
+pub fn write_proof(
+    directory: &Path,
+    protocol: &str,
+    proof: &[u8],
+    public: &str,
+) -> Result<[PathBuf; 2]> {
+    let paths = ["proof.json", "public.json"].map(|name| directory.join(name));
+    let file = ProofFile {
+        protocol: protocol.to_owned(),
+        proof: format!("0x{}", hex::encode(proof)),
+    };
+    write(&paths[0], serde_json::to_string_pretty(&file)?)?;
+    write(&paths[1], public)?;
+    Ok(paths)
+}
+
+/// Reads the bytes of a proof from a file that [`write_proof`] wrote for the same protocol.
+pub fn read_proof(path: &Path, protocol: &str) -> Result<Vec<u8>> {
+    let name = path.display();
+    let file: serde_json::Value = serde_json::from_slice(&read(path)?).unwrap_or_default();
+    let found = file["protocol"]
+        .as_str()
+        .with_context(|| format!("{name} is not a proof; are --proof and --public swapped?"))?;
+    ensure!(
+        found == protocol,
+        "{name} is a proof for {found:?}, not for {protocol:?}: verify it with the command that created it"
+    );
+    serde_json::from_value::<ProofFile>(file)
+        .ok()
+        .and_then(|file| hex::decode(file.proof.strip_prefix("0x")?).ok())
+        .with_context(|| format!("{name}: `proof` is not 0x followed by hexadecimal bytes"))
+}

@@ -1,0 +1,204 @@
+//! The verifier as a Solidity contract, and its call in a local EVM.
+//!
+//! The crate `snark-verifier` generates the assembly code. Its contract reduces all numbers modulo r, so it accepts the same proof for a
+//! nullifier and for this nullifier plus r: an application would count the member twice. [`source`] refuses such numbers, and adds a
+//! function with named arguments and errors.
+
+use std::fs::{self, File};
+use std::process::Command;
+use std::rc::Rc;
+
+use alloy_primitives::{Address, U256, keccak256};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use halo2_axiom::halo2curves::bn256::{Bn256, Fq, Fr};
+use halo2_axiom::poly::commitment::ParamsProver;
+use proof::key::Origin;
+use serde_json::{Value, json};
+use smart_contracts::chain::{Block, CallError, Chain};
+use snark_verifier::loader::evm::EvmLoader;
+use snark_verifier::pcs::kzg::{Bdfg21, KzgAs};
+use snark_verifier::system::halo2::transcript::evm::EvmTranscript;
+use snark_verifier::system::halo2::{self, Config};
+use snark_verifier::verifier::SnarkVerifier;
+use snark_verifier::verifier::plonk::PlonkVerifier;
+use systems_common::powers::little_endian;
+
+use crate::keys::{Keys, PROOF_BYTES, PUBLIC_INPUTS, check_sizes};
+
+/// Maximum size of a contract's code in bytes (EIP-170).
+pub const SIZE_LIMIT: usize = 24_576;
+
+const WORD: usize = 32;
+const SELECTOR: usize = 4;
+const NOT_IN_FIELD: &str = "NotInField()";
+const PROOF_REJECTED: &str = "ProofRejected()";
+const SENDER: Address = Address::repeat_byte(1);
+
+/// The compilers that are tried in order. `npm ci --prefix smart-contracts` installs the first one.
+const COMPILERS: [&str; 3] = [
+    concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../smart-contracts/node_modules/.bin/solcjs"
+    ),
+    "solc",
+    "solcjs",
+];
+
+fn selector(signature: &str) -> [u8; SELECTOR] {
+    std::array::from_fn(|i| keccak256(signature)[i])
+}
+
+/// Returns the contract as `snark-verifier` generates it. Its calldata are the public inputs followed by the proof.
+fn generate(keys: &Keys) -> Result<String> {
+    type Verifier = PlonkVerifier<KzgAs<Bn256, Bdfg21>>;
+    let (parameters, inputs) = (&keys.parameters, vec![PUBLIC_INPUTS.len()]);
+    let config = Config::kzg().with_num_instance(inputs.clone());
+    let loader = EvmLoader::new::<Fq, Fr>();
+    let protocol = halo2::compile(parameters, &keys.verifying, config).loaded(&loader);
+    let key = (parameters.get_g()[0], parameters.g2(), parameters.s_g2()).into();
+    let mut transcript = EvmTranscript::<_, Rc<EvmLoader>, _, _>::new(&loader);
+    let instances = transcript.load_instances(inputs);
+    Verifier::read_proof(&key, &protocol, &instances, &mut transcript)
+        .and_then(|proof| Verifier::verify(&key, &protocol, &instances, &proof))
+        .map_err(|error| anyhow!("cannot generate the contract: {error:?}"))?;
+    Ok(loader.solidity_code())
+}
+
+/// Changes generated code so that it reads the arguments of `verify`, and refuses scalars that are not below r.
+fn read_arguments(mut code: String) -> Result<String> {
+    let inputs = PUBLIC_INPUTS.len() * WORD;
+    for old in (0..inputs + PROOF_BYTES).step_by(WORD) {
+        // The offset in `verify`, where the proof comes first. It is decimal, so that later replacements do not match it.
+        let new = SELECTOR + old.checked_sub(inputs).unwrap_or(PROOF_BYTES + old);
+        let load = format!("calldataload({old:#x})");
+        code = code.replace(&format!("mod({load}, f_q)"), &format!("scalar({new})"));
+        code = code.replace(&load, &format!("calldataload({new})"));
+    }
+    ensure!(
+        !code.contains("calldataload(0x") && !code.contains("mod(calldataload"),
+        "the generated contract reads calldata in an unknown way"
+    );
+    Ok(code)
+}
+
+/// Returns the Solidity source of the verifier for these keys.
+pub fn source(keys: &Keys) -> Result<String> {
+    let generated = generate(keys)?;
+    let start = generated.find("let success := true");
+    let body = start.zip(generated.rfind("// Revert if anything fails"));
+    let (start, end) = body.context("the generated contract has an unknown form")?;
+    let body = read_arguments(generated[start..end].trim_end().to_owned())?;
+    let warning = match keys.origin {
+        Origin::Insecure => {
+            "/// @notice INSECURE development key: the person who created it can forge proofs.\n"
+        }
+        Origin::Ceremony | Origin::Unknown => "",
+    };
+    Ok(format!(
+        include_str!("verifier.sol.template"),
+        warning = warning,
+        words = PROOF_BYTES / WORD,
+        inputs = PUBLIC_INPUTS
+            .map(|name| format!("uint256 {name}"))
+            .join(", "),
+        not_in_field = hex::encode(selector(NOT_IN_FIELD)),
+        proof_rejected = hex::encode(selector(PROOF_REJECTED)),
+        body = body,
+    ))
+}
+
+/// Returns the calldata of the contract's function `verify`.
+pub fn calldata(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<Vec<u8>> {
+    check_sizes(public, proof)?;
+    let inputs = ",uint256".repeat(public.len());
+    let signature = format!("verify(uint256[{}]{inputs})", PROOF_BYTES / WORD);
+    let mut data = [&selector(&signature), proof].concat();
+    for input in public {
+        data.extend(little_endian(*input).iter().rev());
+    }
+    Ok(data)
+}
+
+/// Returns the first Solidity compiler that is installed.
+pub fn compiler() -> Result<&'static str> {
+    let works = |program: &&str| {
+        let output = Command::new(program).arg("--version").output();
+        output.is_ok_and(|output| output.status.success())
+    };
+    COMPILERS.into_iter().find(works).context(
+        "no Solidity compiler was found: install solc, or run `npm ci --prefix smart-contracts` in the repository",
+    )
+}
+
+/// Compiles the result of [`source`] with the program `compiler`, and returns the creation code.
+pub fn compile(compiler: &str, source: &str) -> Result<Vec<u8>> {
+    let request = json!({
+        "language": "Solidity",
+        "sources": { "verifier": { "content": source } },
+        "settings": { "evmVersion": "cancun", "outputSelection": { "*": { "*": ["evm.bytecode.object"] } } },
+    });
+    // solcjs can exit before it has written all output to a pipe, so use files.
+    let directory = tempfile::tempdir().context("cannot create a temporary directory")?;
+    let [input, output] = ["input", "output"].map(|name| directory.path().join(name));
+    fs::write(&input, request.to_string())?;
+    Command::new(compiler)
+        .arg("--standard-json")
+        .stdin(File::open(&input)?)
+        .stdout(File::create(&output)?)
+        .status()
+        .with_context(|| format!("cannot start {compiler}"))?;
+    let output = fs::read_to_string(&output)?;
+    // solcjs prints a line of text before the JSON.
+    let json = &output[output.find('{').unwrap_or(0)..];
+    let reply: Value = serde_json::from_str(json).context("the Solidity compiler failed")?;
+    let code = &reply["contracts"]["verifier"]["Halo2Verifier"]["evm"]["bytecode"]["object"];
+    let Some(code) = code.as_str() else {
+        bail!("the Solidity compiler failed: {}", reply["errors"]);
+    };
+    Ok(hex::decode(code)?)
+}
+
+/// The verifier contract on a local chain.
+#[derive(Debug)]
+pub struct Deployed {
+    chain: Chain,
+    address: Address,
+}
+
+impl Deployed {
+    /// Deploys the result of [`compile`] on a new chain. The chain refuses code above [`SIZE_LIMIT`].
+    pub fn new(creation_code: &[u8]) -> Result<Self> {
+        let block = Block {
+            number: 1,
+            timestamp: 1,
+        };
+        let mut chain = Chain::new(1, block);
+        let receipt = chain.deploy(SENDER, creation_code, &[]);
+        let address = receipt.context("cannot deploy the contract")?.created;
+        Ok(Self { chain, address })
+    }
+
+    /// Returns the size of the deployed code in bytes.
+    #[must_use]
+    pub fn code_bytes(&self) -> usize {
+        self.chain.code(self.address).len()
+    }
+
+    /// Sends a transaction, and returns its gas. The error names the contract's error.
+    pub fn call(&mut self, calldata: &[u8]) -> Result<u64> {
+        let data = calldata.to_vec().into();
+        let error = match self.chain.send(SENDER, self.address, U256::ZERO, data) {
+            Ok(receipt) => return Ok(receipt.gas),
+            Err(error) => error,
+        };
+        if let CallError::Reverted { data, .. } = &error {
+            for name in [NOT_IN_FIELD, PROOF_REJECTED] {
+                ensure!(
+                    data[..] != selector(name),
+                    "the contract reverted with {name}"
+                );
+            }
+        }
+        Err(error.into())
+    }
+}

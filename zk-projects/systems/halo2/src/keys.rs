@@ -1,0 +1,225 @@
+//! Keys, prover and verifier.
+//!
+//! The commitments are KZG, opened with SHPLONK ([BDFG20], section 4). The transcript uses Keccak, so the contract accepts the same proofs.
+//!
+//! [BDFG20]: https://eprint.iacr.org/2020/081
+
+use std::path::Path;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use ark_ff::FftField;
+use halo2_axiom::SerdeFormat;
+use halo2_axiom::halo2curves::bn256::{Bn256, Fq, Fq2, Fr, G1Affine, G2Affine};
+use halo2_axiom::halo2curves::ff::PrimeField;
+use halo2_axiom::plonk::{
+    ProvingKey, VerifyingKey, create_proof, keygen_pk, keygen_vk, verify_proof,
+};
+use halo2_axiom::poly::EvaluationDomain;
+use halo2_axiom::poly::kzg::commitment::{KZGCommitmentScheme, ParamsKZG};
+use halo2_axiom::poly::kzg::multiopen::{ProverSHPLONK, VerifierSHPLONK};
+use halo2_axiom::poly::kzg::strategy::SingleStrategy;
+use halo2_axiom::transcript::{TranscriptReadBuffer, TranscriptWriterBuffer};
+use merkle_proof::statement::TREE;
+use merkle_proof::{Membership, Private, Public};
+use proof::key::Origin;
+use proof::statement::Statement;
+use rand::rngs::OsRng;
+use snark_verifier::system::halo2::transcript::evm::EvmTranscript;
+use systems_common::keys::KeyDirectory;
+use systems_common::powers::{Powers, little_endian};
+
+use crate::circuit::MembershipCircuit;
+use crate::layout::{Layout, Table};
+use crate::scalar;
+
+/// Name of the proof system in `proof.json` and in the manifest of the keys.
+pub const PROTOCOL: &str = "halo2-kzg-shplonk";
+/// log2 of the number of rows of the table, and of the number of powers of tau that it needs.
+pub const K: u32 = 11;
+/// Size of every proof in bytes.
+pub const PROOF_BYTES: usize = 1760;
+/// Names of the public inputs, in order.
+pub const PUBLIC_INPUTS: [&str; 4] = ["root", "nullifier", "scope", "signal"];
+
+/// The reference string and the verifying key.
+#[derive(Debug)]
+pub struct Keys {
+    pub(crate) parameters: ParamsKZG<Bn256>,
+    pub(crate) verifying: VerifyingKey<G1Affine>,
+    /// Whether the reference string is from a ceremony.
+    pub origin: Origin,
+}
+
+/// Keys together with the proving key.
+#[derive(Debug)]
+pub struct Prover<'a> {
+    keys: &'a Keys,
+    proving: ProvingKey<G1Affine>,
+}
+
+/// Returns the layout for the tree of `merkle-proof`.
+#[must_use]
+pub fn layout() -> Layout {
+    Layout::new(TREE.depth() as usize)
+}
+
+fn circuit(table: Option<Table>) -> MembershipCircuit {
+    let layout = layout();
+    MembershipCircuit { layout, table }
+}
+
+impl Keys {
+    /// Computes the keys from 2^[`K`] powers of tau. This step has no secret: it gives the same keys on every machine.
+    pub fn new(powers: &Powers) -> Result<Self> {
+        Self::of_parameters(parameters(powers), powers.origin())
+    }
+
+    fn of_parameters(parameters: ParamsKZG<Bn256>, origin: Origin) -> Result<Self> {
+        let verifying = keygen_vk(&parameters, &circuit(None))?;
+        Ok(Self {
+            parameters,
+            verifying,
+            origin,
+        })
+    }
+
+    /// Writes a new key directory.
+    pub fn save(&self, directory: &Path) -> Result<()> {
+        let mut powers = Vec::new();
+        self.parameters
+            .write_custom(&mut powers, SerdeFormat::RawBytes)?;
+        KeyDirectory::create(directory, PROTOCOL, self.origin, &powers, &self.id())
+    }
+
+    /// Reads a directory that [`Self::save`] wrote.
+    pub fn load(directory: &Path) -> Result<Self> {
+        let directory = KeyDirectory::open(directory, PROTOCOL)?;
+        let mut powers = directory.powers();
+        ensure!(
+            powers.starts_with(&K.to_le_bytes()),
+            "the keys are for a circuit of another size: run `setup` again"
+        );
+        let parameters = ParamsKZG::read_custom(&mut powers, SerdeFormat::RawBytes)
+            .context("the keys are damaged")?;
+        let keys = Self::of_parameters(parameters, directory.origin())?;
+        directory.check_verifying_key(&keys.id())?;
+        Ok(keys)
+    }
+
+    /// Returns Halo2's hash of the verifying key, which covers the gates, the fixed columns and the copy constraints.
+    fn id(&self) -> [u8; 32] {
+        self.verifying.transcript_repr().to_repr()
+    }
+
+    /// Returns the size of the verifying key in bytes.
+    #[must_use]
+    pub fn verifying_key_bytes(&self) -> usize {
+        self.verifying.to_bytes(SerdeFormat::RawBytes).len()
+    }
+
+    /// Computes the proving key.
+    pub fn prover(&self) -> Result<Prover<'_>> {
+        let proving = keygen_pk(&self.parameters, self.verifying.clone(), &circuit(None))?;
+        Ok(Prover {
+            keys: self,
+            proving,
+        })
+    }
+
+    /// Verifies a proof for the [`PUBLIC_INPUTS`]. The error is the reason why the proof is refused.
+    pub fn verify(&self, public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
+        check_sizes(public, proof)?;
+        let public: Vec<Fr> = public.iter().copied().map(scalar).collect();
+        let mut transcript: EvmTranscript<G1Affine, _, _, _> = TranscriptReadBuffer::init(proof);
+        verify_proof::<_, VerifierSHPLONK<'_, _>, _, _, _>(
+            &self.parameters,
+            &self.verifying,
+            SingleStrategy::new(&self.parameters),
+            &[&[&public]],
+            &mut transcript,
+        )
+        .map_err(|_| anyhow!("the proof is not valid for these public inputs and this key"))
+    }
+}
+
+impl Prover<'_> {
+    /// Returns the size of the proving key in bytes, without the reference string.
+    #[must_use]
+    pub fn key_bytes(&self) -> usize {
+        self.proving.to_bytes(SerdeFormat::RawBytes).len()
+    }
+
+    /// Creates a proof and verifies it. If the inputs do not satisfy the statement, the error names the wrong field.
+    pub fn prove(&self, public: &Public, private: &Private) -> Result<Vec<u8>> {
+        Membership::check(public, private)?;
+        let inputs = Membership::public_inputs(public);
+        let instance: Vec<Fr> = inputs.iter().copied().map(scalar).collect();
+        let mut transcript: EvmTranscript<G1Affine, _, _, _> =
+            TranscriptWriterBuffer::init(Vec::new());
+        create_proof::<KZGCommitmentScheme<Bn256>, ProverSHPLONK<'_, _>, _, _, _, _>(
+            &self.keys.parameters,
+            &self.proving,
+            &[circuit(Some(Table::new(private, public.scope)))],
+            &[&[&instance]],
+            OsRng,
+            &mut transcript,
+        )?;
+        let proof = transcript.finalize();
+        let verified = self.keys.verify(&inputs, &proof);
+        verified.context("the new proof does not verify")?;
+        Ok(proof)
+    }
+}
+
+/// Checks the sizes, because Halo2 ignores bytes after the end of a proof, and accepts any number of public inputs.
+pub(crate) fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
+    ensure!(
+        public.len() == PUBLIC_INPUTS.len(),
+        "the statement has {} public inputs, not {}",
+        PUBLIC_INPUTS.len(),
+        public.len()
+    );
+    ensure!(
+        proof.len() == PROOF_BYTES,
+        "a proof has {PROOF_BYTES} bytes, not {}",
+        proof.len()
+    );
+    Ok(())
+}
+
+/// Converts powers of tau to Halo2's type. Computes the Lagrange basis if `powers` does not contain it.
+#[must_use]
+pub fn parameters(powers: &Powers) -> ParamsKZG<Bn256> {
+    let base = |x| Fq::from_repr(little_endian(x)).expect("both types have the same modulus");
+    let pair = |x: ark_bn254::Fq2| Fq2::new(base(x.c0), base(x.c1));
+    let convert = |points: &[ark_bn254::G1Affine]| -> Vec<G1Affine> {
+        let points = points.iter().map(|point| (base(point.x), base(point.y)));
+        points.map(|(x, y)| G1Affine { x, y }).collect()
+    };
+    let tau_g2 = G2Affine {
+        x: pair(powers.tau_g2.x),
+        y: pair(powers.tau_g2.y),
+    };
+    let k = powers.g1.len().ilog2();
+    let lagrange = powers.lagrange.as_deref();
+    let lagrange = lagrange.map(|points| reorder(&convert(points), k));
+    // `from_parts` is a method, but does not use the value on which it is called.
+    let unused = ParamsKZG::<Bn256>::setup(1, OsRng);
+    let g1 = convert(&powers.g1);
+    unused.from_parts(k, g1, lagrange, G2Affine::generator(), tau_g2)
+}
+
+/// Reorders a Lagrange basis of snarkjs for Halo2. snarkjs and arkworks derive their root of unity from 5, Halo2 from 7.
+fn reorder(points: &[G1Affine], k: u32) -> Vec<G1Affine> {
+    let theirs = ark_bn254::Fr::get_root_of_unity(1 << k).map(scalar);
+    let ours = EvaluationDomain::<Fr>::new(1, k).get_omega();
+    let step = std::iter::successors(Some(Fr::one()), |power| Some(*power * ours))
+        .take(points.len())
+        .position(|power| Some(power) == theirs)
+        .expect("both roots have the order 2^k");
+    let mut reordered = points.to_vec();
+    for (i, point) in points.iter().enumerate() {
+        reordered[i * step % points.len()] = *point;
+    }
+    reordered
+}

@@ -1,0 +1,276 @@
+//! The content of the page, and its two formats.
+
+use super::measure::Costs;
+use super::systems::Contract;
+use super::{Comparison, Row, plot};
+
+/// Directory of the plots, beside a page in Markdown.
+pub(super) const PLOTS: &str = "plots";
+
+const TITLE: &str = "Proof systems compared";
+
+const STATEMENT: &str = "Groth16 and Halo2 prove the statement `merkle-proof` for the same random input: a member of a tree with 2^32 \
+    leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
+    leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof.";
+
+const METHOD: &str = "Each command ran in a process of its own. Every proof was accepted by a separate process, and refused for a changed \
+    public input. The time to prove includes the witness and one verification, but not loading the key. Processor time and memory are \
+    those of the whole command. Gas is that of a transaction that only verifies; 21,000 of it is the base cost of any transaction.";
+
+const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 and Nova store only the powers of tau, and \
+    compute their keys when they load them. The lines are those of the circuit's source files. Groth16 and Nova take Poseidon from the \
+    toolkit's library, which is not counted; for Halo2, it is part of the circuit.";
+
+const CHOICES: [&str; 4] = [
+    "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
+     gas. Each change of the circuit needs a new ceremony.",
+    "Choose Halo2 if you have many circuits, or change them often. One `.ptau` file serves all of them. Custom gates and lookups make \
+     some computations much cheaper than in R1CS, but the circuit is more work to write, and proofs and gas are larger.",
+    "Choose folding (Nova) if one party repeats the same step many times. The proof has the same size for any number of steps, and the \
+     prover's memory hardly grows. The prover sees the secrets of all steps, and there is no verifier contract.",
+    "All of them rely on elliptic curves and on a trusted setup. Transparent systems (STARKs, FRI) need only hash functions, but their \
+     proofs have hundreds of kilobytes.",
+];
+
+/// A part of the page. In texts, backticks enclose code.
+pub(super) enum Block {
+    Heading(&'static str),
+    Paragraph(String),
+    /// The first row contains the headings.
+    Table(Vec<Vec<String>>),
+    Plot {
+        name: &'static str,
+        title: &'static str,
+        svg: String,
+    },
+}
+
+/// A column of a table: its heading, and the text of a cell.
+type Column = (&'static str, fn(&Row) -> String);
+
+const PROVE: Column = ("prove", |row| cell(row.costs.proving_ms, time));
+const MEMORY: Column = ("memory", |row| cell(row.costs.memory_bytes, bytes));
+const PROOF: Column = ("proof", |row| cell(row.costs.proof_bytes, bytes));
+const VERIFY: Column = ("verify", |row| cell(row.costs.verifying_ms, time));
+const GAS: Column = ("gas", |row| on_chain(row, row.costs.gas, count));
+
+const PROOF_COLUMNS: [Column; 7] = [
+    PROVE,
+    ("processor time", |row| cell(row.costs.processor_ms, time)),
+    MEMORY,
+    PROOF,
+    VERIFY,
+    GAS,
+    ("contract", |row| {
+        on_chain(row, row.costs.contract_bytes, bytes)
+    }),
+];
+
+const KEY_COLUMNS: [Column; 7] = [
+    ("trusted setup", |row| row.system.trust.to_owned()),
+    ("setup", |row| cell(row.costs.setup_ms, time)),
+    ("load key", |row| cell(row.costs.loading_ms, time)),
+    ("proving key", |row| {
+        cell(row.costs.proving_key_bytes, bytes)
+    }),
+    ("verifying key", |row| {
+        cell(row.costs.verifying_key_bytes, bytes)
+    }),
+    ("lines", |row| row.system.lines.to_string()),
+    ("library", |row| row.system.library.to_owned()),
+];
+
+fn cell(value: Option<f64>, format: fn(f64) -> String) -> String {
+    value.map_or_else(|| "unknown".to_owned(), format)
+}
+
+fn on_chain(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String {
+    match (row.system.contract, value) {
+        (Contract::None, _) => "no contract".to_owned(),
+        (_, None) => "needs solc".to_owned(),
+        (_, Some(value)) => format(value),
+    }
+}
+
+/// Formats a value in the largest of `units` that fits. Each unit is 1000 times the previous one.
+fn scaled(mut value: f64, units: &[&str]) -> String {
+    let mut unit = 0;
+    while value >= 999.5 && unit + 1 < units.len() {
+        (value, unit) = (value / 1000.0, unit + 1);
+    }
+    let digits = format!("{value:.*}", usize::from(value < 10.0));
+    format!("{} {}", digits.trim_end_matches(".0"), units[unit])
+}
+
+fn time(milliseconds: f64) -> String {
+    scaled(milliseconds, &["ms", "s"])
+}
+
+fn bytes(bytes: f64) -> String {
+    scaled(bytes, &["B", "kB", "MB", "GB"])
+}
+
+fn count(number: f64) -> String {
+    match number as u64 {
+        small @ ..1000 => small.to_string(),
+        large => format!("{},{:03}", count((large / 1000) as f64), large % 1000),
+    }
+}
+
+fn table(rows: &[Row], columns: &[Column]) -> Vec<Vec<String>> {
+    let system: Column = ("system", |row| row.system.name.clone());
+    let columns = || [&system].into_iter().chain(columns);
+    let mut table = vec![columns().map(|column| column.0.to_owned()).collect()];
+    table.extend(
+        rows.iter()
+            .map(|row| columns().map(|column| column.1(row)).collect()),
+    );
+    table
+}
+
+/// Returns the table for the terminal.
+pub(super) fn summary(rows: &[Row]) -> Vec<Vec<String>> {
+    table(rows, &[PROVE, MEMORY, PROOF, VERIFY, GAS])
+}
+
+/// Returns the content of the page.
+pub(super) fn blocks(comparison: &Comparison<'_>) -> Vec<Block> {
+    let rows = &comparison.rows;
+    let text = |text: &str| Block::Paragraph(text.to_owned());
+    let plot = |name, title, value: fn(&Costs) -> Option<f64>, format| {
+        let known = rows.iter().filter_map(|row| {
+            let value = value(&row.costs).filter(|value| *value > 0.0)?;
+            Some((row.system.name.as_str(), value))
+        });
+        let known: Vec<_> = known.collect();
+        let svg = (!known.is_empty()).then(|| plot::svg(title, &known, format))?;
+        Some(Block::Plot { name, title, svg })
+    };
+    let origin = format!(
+        "`zk-prove compare` wrote this page. Machine: {}.",
+        comparison.machine
+    );
+    let mut blocks = vec![text(&origin), text(STATEMENT)];
+    if cfg!(debug_assertions) {
+        blocks.push(text(
+            "`zk-prove` was built without `--release`, so its times are too long.",
+        ));
+    }
+    blocks.extend(comparison.missing.iter().map(|remedy| text(remedy)));
+    blocks.push(Block::Heading("Choose a system"));
+    blocks.extend(CHOICES.map(text));
+    blocks.push(Block::Heading("Cost of each proof"));
+    blocks.extend([Block::Table(table(rows, &PROOF_COLUMNS)), text(METHOD)]);
+    blocks.extend(plot(
+        "time",
+        "Time to prove",
+        |costs| costs.proving_ms,
+        time,
+    ));
+    blocks.extend(plot(
+        "memory",
+        "Memory to prove",
+        |costs| costs.memory_bytes,
+        bytes,
+    ));
+    blocks.extend(plot(
+        "size",
+        "Size of a proof",
+        |costs| costs.proof_bytes,
+        bytes,
+    ));
+    blocks.extend(plot("gas", "Gas to verify", |costs| costs.gas, count));
+    blocks.push(Block::Heading("Cost of each circuit"));
+    blocks.extend([Block::Table(table(rows, &KEY_COLUMNS)), text(KEYS)]);
+    blocks
+}
+
+fn plot_file(name: &str) -> String {
+    format!("{PLOTS}/systems-{name}.svg")
+}
+
+/// Returns the relative path and the content of each image to which [`markdown`] refers.
+pub(super) fn plot_files(blocks: &[Block]) -> impl Iterator<Item = (String, &str)> {
+    blocks.iter().filter_map(|block| match block {
+        Block::Plot { name, svg, .. } => Some((plot_file(name), svg.as_str())),
+        _ => None,
+    })
+}
+
+pub(super) fn markdown(blocks: &[Block]) -> String {
+    let render = |block: &Block| match block {
+        Block::Heading(text) => format!("## {text}"),
+        Block::Paragraph(text) => text.clone(),
+        Block::Table(rows) => {
+            let line = |row: &Vec<String>| format!("| {} |", row.join(" | "));
+            let mut lines: Vec<String> = rows.iter().map(line).collect();
+            lines.insert(1, format!("|---|{}", "---:|".repeat(rows[0].len() - 1)));
+            lines.join("\n")
+        }
+        Block::Plot { name, title, .. } => format!("![{title}]({})", plot_file(name)),
+    };
+    let blocks: Vec<String> = blocks.iter().map(render).collect();
+    format!("# {TITLE}\n\n{}\n", blocks.join("\n\n"))
+}
+
+pub(super) fn html(blocks: &[Block]) -> String {
+    let render = |block: &Block| match block {
+        Block::Heading(text) => element("h2", text),
+        Block::Paragraph(text) => element("p", text),
+        Block::Table(rows) => {
+            let line = |(index, row): (usize, &Vec<String>)| {
+                let tag = if index == 0 { "th" } else { "td" };
+                let cells: String = row.iter().map(|cell| element(tag, cell)).collect();
+                format!("<tr>{cells}</tr>\n")
+            };
+            let lines: String = rows.iter().enumerate().map(line).collect();
+            format!("<table>\n{lines}</table>")
+        }
+        Block::Plot { svg, .. } => svg.clone(),
+    };
+    let body: Vec<String> = blocks.iter().map(render).collect();
+    format!(
+        include_str!("page.html"),
+        title = TITLE,
+        body = body.join("\n")
+    )
+}
+
+/// Returns an HTML element with a text.
+fn element(tag: &str, text: &str) -> String {
+    let escaped = text.replace('&', "&amp;").replace('<', "&lt;");
+    let parts = escaped
+        .split('`')
+        .enumerate()
+        .map(|(index, part)| match index % 2 {
+            0 => part.to_owned(),
+            _ => format!("<code>{part}</code>"),
+        });
+    format!("<{tag}>{}</{tag}>", parts.collect::<String>())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn numbers_have_units_and_separators() {
+        assert_eq!(
+            [1.26, 46.4, 999.7, 43_210.0].map(time),
+            ["1.3 ms", "46 ms", "1 s", "43 s"]
+        );
+        assert_eq!(
+            [256.0, 1760.0, 1e8].map(bytes),
+            ["256 B", "1.8 kB", "100 MB"]
+        );
+        assert_eq!([999.0, 1_002_003.0].map(count), ["999", "1,002,003"]);
+    }
+
+    #[test]
+    fn html_is_escaped() {
+        assert_eq!(
+            element("p", "a `<b>` & c"),
+            "<p>a <code>&lt;b></code> &amp; c</p>"
+        );
+    }
+}

@@ -1,0 +1,117 @@
+//! The systems that are compared: their commands, and the facts that are not measured.
+
+use std::path::{Path, PathBuf};
+
+use ark_bn254::Fr;
+use ark_std::UniformRand;
+use ark_std::rand::rngs::OsRng;
+use serde::Serialize;
+
+use crate::error::CliError;
+use crate::outside;
+
+/// The statement that the systems prove.
+pub(super) const STATEMENT: &str = "merkle-proof";
+
+/// The way in which a system's proofs are verified on a chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Contract {
+    /// By the toolkit's Groth16 verifier.
+    Groth16,
+    /// By the command `call` of the system's program.
+    Call,
+    /// There is no contract.
+    None,
+}
+
+/// One row of the comparison. Its commands run in a directory that contains the file `input`.
+#[derive(Debug, Serialize)]
+pub(super) struct System {
+    pub(super) name: String,
+    pub(super) trust: &'static str,
+    pub(super) library: &'static str,
+    /// Lines of code of the circuit.
+    pub(super) lines: usize,
+    #[serde(skip)]
+    pub(super) program: PathBuf,
+    /// Arguments that `setup`, `prove` and `verify` take before their options.
+    #[serde(skip)]
+    pub(super) statement: &'static str,
+    /// The option of `prove` that names the file `input`.
+    #[serde(skip)]
+    pub(super) input_option: &'static str,
+    #[serde(skip)]
+    pub(super) input: String,
+    #[serde(skip)]
+    pub(super) contract: Contract,
+}
+
+/// Returns the systems that are built, and a remedy for each of the others. `input` is an input document of [`STATEMENT`].
+pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<String>), CliError> {
+    let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
+    let mut systems = vec![groth16(own, input)];
+    let mut missing = Vec::new();
+    let mut find = |command| {
+        let found = outside::find(command);
+        found.map_err(|error| missing.push(error.to_string())).ok()
+    };
+    systems.extend(find("halo2").map(|program| halo2(program, input)));
+    if let Some(program) = find("fold") {
+        systems.extend(leaves.iter().map(|count| folding(program.clone(), *count)));
+    }
+    Ok((systems, missing))
+}
+
+fn groth16(program: PathBuf, input: &str) -> System {
+    System {
+        name: "Groth16".to_owned(),
+        trust: "a ceremony for each circuit",
+        library: "this toolkit",
+        lines: lines(include_str!("../../../merkle-proof/src/circuit.rs")),
+        program,
+        statement: STATEMENT,
+        input_option: "--input",
+        input: input.to_owned(),
+        contract: Contract::Groth16,
+    }
+}
+
+fn halo2(program: PathBuf, input: &str) -> System {
+    System {
+        name: "Halo2".to_owned(),
+        trust: "one ceremony for all circuits",
+        library: "halo2-axiom, snark-verifier",
+        lines: lines(include_str!("../../../systems/halo2/src/circuit.rs"))
+            + lines(include_str!("../../../systems/halo2/src/layout.rs")),
+        program,
+        statement: "",
+        input_option: "--input",
+        input: input.to_owned(),
+        contract: Contract::Call,
+    }
+}
+
+fn folding(program: PathBuf, count: u32) -> System {
+    let leaf = |_| Fr::rand(&mut OsRng).to_string() + "\n";
+    System {
+        name: match count {
+            1 => "Nova, 1 leaf".to_owned(),
+            _ => format!("Nova, {count} leaves"),
+        },
+        trust: "one ceremony for all circuits",
+        library: "nova-snark",
+        lines: lines(include_str!("../../../systems/folding/src/step.rs")),
+        program,
+        statement: "",
+        input_option: "--leaves",
+        input: (0..count).map(leaf).collect(),
+        contract: Contract::None,
+    }
+}
+
+/// Counts the lines of a source file, without empty lines, comments and imports.
+fn lines(source: &str) -> usize {
+    let is_code =
+        |line: &&str| !(line.is_empty() || line.starts_with("//") || line.starts_with("use "));
+    source.lines().map(str::trim).filter(is_code).count()
+}

@@ -1,0 +1,73 @@
+//! The commands for other proof systems. These tests do not need the programs in `zk-projects/systems`.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+use std::process::{Command, Output};
+
+use tempfile::TempDir;
+
+use super::json;
+
+/// Returns a directory that contains only `zk-prove`, so that the program does not find the systems of the repository.
+fn installed() -> TempDir {
+    let directory = TempDir::new_in(env!("CARGO_TARGET_TMPDIR")).unwrap();
+    let program = directory.path().join("zk-prove");
+    fs::hard_link(env!("CARGO_BIN_EXE_zk-prove"), program).unwrap();
+    directory
+}
+
+fn run(directory: &TempDir, command: &str) -> Output {
+    Command::new(directory.path().join("zk-prove"))
+        .args(command.split(' '))
+        .current_dir(directory)
+        .env("PATH", "")
+        .output()
+        .unwrap()
+}
+
+#[test]
+fn missing_system_says_how_to_build_it() {
+    let output = run(&installed(), "halo2 demo");
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert_eq!(output.status.code(), Some(1));
+    assert!(
+        errors.contains("zk-projects/systems/Cargo.toml"),
+        "{errors}"
+    );
+}
+
+#[test]
+fn arguments_reach_the_program_of_the_system() {
+    let directory = installed();
+    symlink("/bin/echo", directory.path().join("zk-prove-fold")).unwrap();
+    for (command, forwarded) in [
+        ("fold prove --keys k --json", "prove --keys k --json\n"),
+        ("--json fold demo", "--json demo\n"),
+        ("fold --help setup", "--help setup\n"),
+    ] {
+        let output = run(&directory, command);
+        assert_eq!(String::from_utf8(output.stdout).unwrap(), forwarded);
+    }
+}
+
+#[test]
+fn compare_has_rows_only_for_systems_that_are_built() {
+    let directory = installed();
+    let output = run(&directory, "compare --runs 1 --out docs/page.md --json");
+    assert!(output.status.success(), "{output:?}");
+    let result = json(&String::from_utf8(output.stdout).unwrap());
+    let [row] = &result["rows"].as_array().unwrap()[..] else {
+        panic!("{result}");
+    };
+    assert_eq!(row["proof_bytes"], 256.0);
+    assert!(row["gas"].as_f64().unwrap() > 200_000.0);
+    let page = fs::read_to_string(directory.path().join("docs/page.md")).unwrap();
+    assert!(page.contains("| Groth16 |") && page.contains("`zk-prove halo2` is not built"));
+    assert!(page.contains("(plots/systems-size.svg)"));
+    assert!(
+        directory
+            .path()
+            .join("docs/plots/systems-size.svg")
+            .exists()
+    );
+}
