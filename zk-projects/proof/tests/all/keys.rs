@@ -92,16 +92,16 @@ fn key_with_related_secrets_is_refused() {
     let twice = |point: G2Affine| (point + point).into_affine();
     refused(&KnownSecret(Delta), |key| key.delta_g2 = -key.gamma_g2);
     refused(&RelatedSecrets(Delta, Gamma), |key| {
-        key.gamma_g2 = -key.delta_g2
+        key.gamma_g2 = -key.delta_g2;
     });
     refused(&RelatedSecrets(Delta, Gamma), |key| {
-        key.gamma_g2 = twice(key.delta_g2)
+        key.gamma_g2 = twice(key.delta_g2);
     });
     refused(&RelatedSecrets(Beta, Gamma), |key| {
-        key.gamma_g2 = key.beta_g2
+        key.gamma_g2 = key.beta_g2;
     });
     refused(&RelatedSecrets(Beta, Delta), |key| {
-        key.beta_g2 = -twice(key.delta_g2)
+        key.beta_g2 = -twice(key.delta_g2);
     });
 }
 
