@@ -21,7 +21,7 @@ const settings = {
   evmVersion: "cancun",
   // No hash of sources and paths in the code: it depends on nothing but the program.
   metadata: { bytecodeHash: "none", appendCBOR: false },
-  outputSelection: { "*": { "*": ["abi", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
+  outputSelection: { "*": { "*": ["abi", "userdoc", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
 };
 
 const sha256 = (text) => createHash("sha256").update(text).digest("hex");
@@ -48,11 +48,14 @@ for (const name of ["compile.mjs", ...Object.keys(sources)]) {
   manifest.sources[name] = sha256(read(name));
 }
 const contracts = Object.values(result.contracts).flatMap(Object.entries);
-for (const [name, { abi, evm }] of contracts.sort(([a], [b]) => (a < b ? -1 : 1))) {
+for (const [name, { abi, userdoc, evm }] of contracts.sort(([a], [b]) => (a < b ? -1 : 1))) {
   const [creation, runtime] = [evm.bytecode.object, evm.deployedBytecode.object];
   if (creation === "" || abi.length === 0) continue; // an interface, an abstract contract, a library of internal functions
   if (runtime.length / 2 > SIZE_LIMIT) throw new Error(`${name} has ${runtime.length / 2} bytes of code, the limit is ${SIZE_LIMIT}`);
-  const text = `${JSON.stringify({ contract: name, abi, creation: `0x${creation}` }, null, 1)}\n`;
+  // The signature of each error with its documentation, so that a program can explain a revert.
+  const signatures = abi.filter(({ type }) => type === "error").map(({ name, inputs }) => `${name}(${inputs.map(({ type }) => type)})`);
+  const errors = Object.fromEntries(signatures.map((signature) => [signature, userdoc.errors?.[signature]?.[0].notice ?? ""]));
+  const text = `${JSON.stringify({ contract: name, abi, errors, creation: `0x${creation}` }, null, 1)}\n`;
   writeFileSync(join(out, `${name}.json`), text);
   manifest.outputs[`${name}.json`] = sha256(text);
 }

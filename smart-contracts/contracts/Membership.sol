@@ -1,14 +1,17 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {IVerifier4} from "./IVerifier.sol";
+import {GROUP_ORDER, IVerifier4, requireVerifier} from "./IVerifier.sol";
 
 /// @title Signals of members of a list, each member once per topic, without showing who
 /// @dev Public inputs of the statement: root, nullifier, scope, signal. The scope is computed from chain, contract and topic, so that a nullifier
 ///      says nothing anywhere else. The sender is not bound: whoever relays a proof changes nothing about what it says.
 contract Membership {
+    /// Only the administrator can change the list.
     error NotAdministrator();
+    /// The number is not a valid field element.
     error NotInField();
+    /// This member has already sent a message on this subject.
     error AlreadySignalled();
 
     event RootChanged(uint256 root);
@@ -26,6 +29,8 @@ contract Membership {
     mapping(uint256 scope => mapping(uint256 nullifier => bool)) public isUsed;
 
     constructor(IVerifier4 verifier_, address administrator_, uint256 root_) {
+        uint256[8] memory proof;
+        requireVerifier(address(verifier_), abi.encodeCall(IVerifier4.verify, (proof, GROUP_ORDER, 0, 0, 0)));
         verifier = verifier_;
         administrator = administrator_;
         change(root_);

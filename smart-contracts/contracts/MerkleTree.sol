@@ -8,7 +8,9 @@ import {Poseidon4} from "./generated/Poseidon4.sol";
 ///      never siblings again. Every root that the tree ever had stays known: all of them are true statements about leaves that are
 ///      there, and a ring of a few could be flooded by whoever wants others' proofs to expire.
 abstract contract MerkleTree {
+    /// The leaf is not below the order r of the group.
     error LeafNotInField();
+    /// The tree is full.
     error TreeFull();
 
     uint256 internal constant R = Poseidon4.R;

@@ -1,22 +1,31 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {IVerifier3} from "./IVerifier.sol";
+import {GROUP_ORDER, IVerifier3, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 
 /// @title A pool of equal deposits in ether, from which one can withdraw without showing which deposit was one's own
 /// @dev Public inputs of the statement: root, nullifierHash, context. The contract computes the context itself from the chain, its
 ///      own address and the call, so that nobody who sees a proof can change where the money goes or use it elsewhere.
 contract Mixer is MerkleTree {
+    /// A deposit must be exactly the denomination.
     error WrongValue(uint256 expected);
+    /// This commitment was already deposited.
     error CommitmentTaken();
+    /// The contract's tree never had the root of this proof.
     error UnknownRoot();
+    /// The note was already withdrawn.
     error AlreadySpent();
+    /// The fee is larger than the withdrawn amount.
     error FeeTooHigh();
+    /// The account refused the payment, or needed too much gas. The note is not spent.
     error PaymentFailed(address to);
 
     event Deposited(uint256 indexed commitment, uint256 index, uint256 root);
     event Withdrawn(uint256 indexed nullifierHash, address recipient, address relayer, uint256 fee);
+
+    /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
+    uint256 private constant PAYMENT_GAS = 100_000;
 
     IVerifier3 public immutable verifier;
     /// What every deposit is, in wei.
@@ -27,6 +36,8 @@ contract Mixer is MerkleTree {
     mapping(uint256 nullifierHash => bool) public isSpent;
 
     constructor(IVerifier3 verifier_, uint256 denomination_) {
+        uint256[8] memory proof;
+        requireVerifier(address(verifier_), abi.encodeCall(IVerifier3.verify, (proof, GROUP_ORDER, 0, 0)));
         verifier = verifier_;
         denomination = denomination_;
     }
@@ -65,7 +76,7 @@ contract Mixer is MerkleTree {
 
     function pay(address to, uint256 amount) private {
         if (amount == 0) return;
-        (bool success,) = to.call{value: amount}("");
+        (bool success,) = to.call{value: amount, gas: PAYMENT_GAS}("");
         if (!success) revert PaymentFailed(to);
     }
 }

@@ -1,19 +1,29 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {IVerifier2} from "./IVerifier.sol";
+import {GROUP_ORDER, IVerifier2, requireVerifier} from "./IVerifier.sol";
 
 /// @title Users and the commitments to their passwords; a login is a proof
-/// @dev Public inputs of the statement: commitment, context. A proof is good for one nonce of one user, one action, one sender, until its expiry, on
-///      this contract of this chain: whoever sees it can neither replay it nor send it in their own name.
+/// @dev Public inputs of the statement: commitment, context. A proof is good for one nonce of one user, one purpose, one action, one sender, until its
+///      expiry, on this contract of this chain: an observer can neither replay it nor send it from another account.
 contract Registry {
+    /// The user name is already registered.
     error UserTaken();
+    /// The user is not registered.
     error UnknownUser();
+    /// The number is not a valid field element.
     error NotInField();
+    /// The proof has expired.
     error Expired();
 
     event Registered(bytes32 indexed user, uint256 commitment);
     event LoggedIn(bytes32 indexed user, address indexed sender, bytes32 action, uint256 nonce);
+
+    /// The function that a proof is for. The caller never chooses this value, so a proof for `login` is not valid for `change`.
+    enum Purpose {
+        Login,
+        Change
+    }
 
     struct User {
         uint256 commitment;
@@ -27,6 +37,8 @@ contract Registry {
     mapping(bytes32 name => User) public users;
 
     constructor(IVerifier2 verifier_) {
+        uint256[8] memory proof;
+        requireVerifier(address(verifier_), abi.encodeCall(IVerifier2.verify, (proof, GROUP_ORDER, 0)));
         verifier = verifier_;
     }
 
@@ -36,37 +48,35 @@ contract Registry {
         store(user, commitment);
     }
 
-    /// Proves knowledge of the password for an action of the sender's choice, which a contract built on this would then carry out.
+    /// Proves knowledge of the password for an action of the sender's choice. If the sender is a contract, the action must be a hash of
+    /// everything that this contract will do, including the account that called it.
     function login(uint256[8] calldata proof, bytes32 user, bytes32 action, uint256 expiry) external {
-        authenticate(proof, user, action, expiry);
+        uint256 nonce = authenticate(proof, user, Purpose.Login, action, expiry);
+        emit LoggedIn(user, msg.sender, action, nonce);
     }
 
     /// Replaces the commitment.
     function change(uint256[8] calldata proof, bytes32 user, uint256 commitment, uint256 expiry) external {
-        authenticate(proof, user, changeAction(commitment), expiry);
+        authenticate(proof, user, Purpose.Change, bytes32(commitment), expiry);
         store(user, commitment);
     }
 
-    /// The second public input of the user's next login.
-    function contextOf(bytes32 user, bytes32 action, uint256 expiry, address sender) public view returns (uint256) {
-        bytes memory bound =
-            abi.encode(block.chainid, address(this), user, users[user].nonce, expiry, action, sender);
+    /// The second public input of the user's next proof. For `change`, the action is the new commitment.
+    function contextOf(bytes32 user, Purpose purpose, bytes32 action, uint256 expiry, address sender) public view returns (uint256) {
+        bytes memory bound = abi.encode(block.chainid, address(this), user, users[user].nonce, expiry, purpose, action, sender);
         return uint256(keccak256(bound)) % R;
     }
 
-    /// The action to which a proof for `change` is bound.
-    function changeAction(uint256 commitment) public pure returns (bytes32) {
-        return keccak256(abi.encode("change commitment", commitment));
-    }
-
-    function authenticate(uint256[8] calldata proof, bytes32 user, bytes32 action, uint256 expiry) private {
+    function authenticate(uint256[8] calldata proof, bytes32 user, Purpose purpose, bytes32 action, uint256 expiry)
+        private
+        returns (uint256 nonce)
+    {
         User storage stored = users[user];
         if (stored.commitment == 0) revert UnknownUser();
         if (block.timestamp > expiry) revert Expired();
-        uint256 context = contextOf(user, action, expiry, msg.sender);
-        uint256 nonce = stored.nonce;
+        uint256 context = contextOf(user, purpose, action, expiry, msg.sender);
+        nonce = stored.nonce;
         stored.nonce = nonce + 1;
-        emit LoggedIn(user, msg.sender, action, nonce);
         verifier.verify(proof, stored.commitment, context);
     }
 

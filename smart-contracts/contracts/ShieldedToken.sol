@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {IVerifier4} from "./IVerifier.sol";
+import {GROUP_ORDER, IVerifier4, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 import {Poseidon2} from "./generated/Poseidon2.sol";
 import {Poseidon4} from "./generated/Poseidon4.sol";
@@ -17,15 +17,28 @@ interface IERC20 {
 ///      come in from the caller and amountOut go out. pair = P2(commitments) is the one leaf that is inserted; spend = P4(nullifiers,
 ///      amountIn, amountOut); the context binds chain, contract, token, receivers and ciphertexts.
 contract ShieldedToken is MerkleTree {
+    /// The token called the pool during a transfer.
     error Reentered();
+    /// The token's address has no code.
     error NotAToken();
+    /// The contract's tree never had the root of this proof.
     error UnknownRoot();
+    /// The number is not a valid field element.
     error NotInField();
+    /// The note was already spent.
     error AlreadySpent(uint256 nullifier);
+    /// An amount is not below 2^128.
     error AmountTooLarge();
+    /// The fee is larger than the withdrawn amount.
     error FeeTooHigh();
+    /// The token refused the transfer.
     error TransferFailed();
+    /// The token gave the pool another amount than requested.
     error WrongAmountReceived(uint256 received);
+    /// The token took another amount from the payer than requested.
+    error WrongAmountSent(uint256 sent);
+    /// Only the function `deposit` takes tokens from its caller.
+    error UnexpectedDeposit();
 
     /// One call. `recipient` gets amountOut - fee and `relayer` gets fee.
     struct Transaction {
@@ -45,6 +58,10 @@ contract ShieldedToken is MerkleTree {
     event Made(uint256 index, uint256 root, uint256[2] commitments, bytes[2] ciphertexts);
     event Moved(uint256 amountIn, uint256 amountOut, address recipient, address relayer, uint256 fee);
 
+    /// P3(0, 0, 0): the commitment to a note without value, owner and blinding. A call whose new notes are both this note provably keeps
+    /// no tokens in them, and inserts no leaf. Such a call can withdraw from a full pool.
+    uint256 public constant EMPTY_NOTE = 0x0bc188d27dcceadc1dcfb6af0a7af08fe2864eecec96c5ae7cee6db31ba599aa;
+
     IVerifier4 public immutable verifier;
     IERC20 public immutable token;
 
@@ -54,13 +71,25 @@ contract ShieldedToken is MerkleTree {
     constructor(IVerifier4 verifier_, IERC20 token_) {
         // Calls of an account without code succeed.
         if (address(token_).code.length == 0) revert NotAToken();
+        uint256[8] memory proof;
+        requireVerifier(address(verifier_), abi.encodeCall(IVerifier4.verify, (proof, GROUP_ORDER, 0, 0, 0)));
         verifier = verifier_;
         token = token_;
     }
 
-    /// Deposits, transfers and withdraws, whichever of the amounts is not 0. A root of 0 is known to nobody; the first call of all
-    /// spends notes of value 0 under the root of the empty tree.
+    /// Transfers and withdraws. Never takes tokens from the caller, so a relayer can send it for any user.
     function transact(uint256[8] calldata proof, Transaction calldata t) external {
+        if (t.amountIn != 0) revert UnexpectedDeposit();
+        execute(proof, t);
+    }
+
+    /// Like `transact`, but takes `amountIn` tokens from the caller. The first call of all spends notes of value 0 under the root of the
+    /// empty tree.
+    function deposit(uint256[8] calldata proof, Transaction calldata t) external {
+        execute(proof, t);
+    }
+
+    function execute(uint256[8] calldata proof, Transaction calldata t) private {
         if (entered) revert Reentered();
         entered = true;
         check(t);
@@ -68,8 +97,10 @@ contract ShieldedToken is MerkleTree {
         spend(t.nullifiers[1]);
         uint256 pair = Poseidon2.hash(Poseidon2.constants(), t.commitments[0], t.commitments[1]);
         verifier.verify(proof, t.root, pair, spendOf(t), contextOf(t));
-        (uint256 index, uint256 root) = insert(pair);
-        emit Made(index, root, t.commitments, t.ciphertexts);
+        if (t.commitments[0] != EMPTY_NOTE || t.commitments[1] != EMPTY_NOTE) {
+            (uint256 index, uint256 root) = insert(pair);
+            emit Made(index, root, t.commitments, t.ciphertexts);
+        }
         emit Moved(t.amountIn, t.amountOut, t.recipient, t.relayer, t.fee);
         receiveTokens(t.amountIn);
         sendTokens(t.recipient, t.amountOut - t.fee);
@@ -112,18 +143,29 @@ contract ShieldedToken is MerkleTree {
         return Poseidon4.hash(Poseidon4.constants(), t.nullifiers[0], t.nullifiers[1], t.amountIn, t.amountOut);
     }
 
-    /// Exactly `amount` must arrive: a token that keeps a fee would leave notes without backing.
+    /// Exactly `amount` must arrive: a token that keeps a fee would leave notes without backing. The payer's balance is checked too: a
+    /// token that charges the payer a fee could be deposited, but never withdrawn.
     function receiveTokens(uint256 amount) private {
         if (amount == 0) return;
         uint256 before = token.balanceOf(address(this));
-        callToken(abi.encodeCall(IERC20.transferFrom, (msg.sender, address(this), amount)));
+        uint256 sent = moveTokens(msg.sender, abi.encodeCall(IERC20.transferFrom, (msg.sender, address(this), amount)));
         uint256 received = token.balanceOf(address(this)) - before;
         if (received != amount) revert WrongAmountReceived(received);
+        if (sent != amount) revert WrongAmountSent(sent);
     }
 
+    /// Exactly `amount` must leave: with less, a note is spent for nothing; with more, other notes lose their backing.
     function sendTokens(address to, uint256 amount) private {
         if (amount == 0) return;
-        callToken(abi.encodeCall(IERC20.transfer, (to, amount)));
+        uint256 sent = moveTokens(address(this), abi.encodeCall(IERC20.transfer, (to, amount)));
+        if (sent != amount) revert WrongAmountSent(sent);
+    }
+
+    /// Calls the token, and returns by how much the balance of `payer` fell.
+    function moveTokens(address payer, bytes memory data) private returns (uint256) {
+        uint256 before = token.balanceOf(payer);
+        callToken(data);
+        return before - token.balanceOf(payer);
     }
 
     /// A token may return true or nothing; anything else is a failure.

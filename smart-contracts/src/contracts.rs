@@ -3,7 +3,9 @@
 //! `cargo xtask sol` rebuilds them from `contracts/`; a test without Node compares the hashes of sources and outputs with
 //! `out/manifest.json`.
 
-use alloy_primitives::hex;
+use std::collections::BTreeMap;
+
+use alloy_primitives::{U256, hex, keccak256};
 use serde::Deserialize;
 
 /// A contract compiled by solc.
@@ -15,11 +17,17 @@ pub struct Artifact {
 #[derive(Deserialize)]
 struct Compiled {
     creation: String,
+    /// The signature of each error, with its documentation.
+    errors: BTreeMap<String, String>,
 }
 
 impl Artifact {
     const fn new(json: &'static str) -> Self {
         Self { json }
+    }
+
+    fn compiled(&self) -> Compiled {
+        serde_json::from_str(self.json).expect("solc's output is checked in")
     }
 
     /// Returns the code that creates the contract, without the constructor's arguments.
@@ -29,9 +37,30 @@ impl Artifact {
     /// Never: the outputs are part of this crate, and a test reads each.
     #[must_use]
     pub fn creation_code(&self) -> Vec<u8> {
-        let compiled: Compiled =
-            serde_json::from_str(self.json).expect("solc's output is checked in");
-        hex::decode(compiled.creation).expect("solc writes hexadecimal digits")
+        hex::decode(self.compiled().creation).expect("solc writes hexadecimal digits")
+    }
+}
+
+/// Describes the data of a revert: the error's name, its arguments and its documentation, such as `TreeFull: The tree is full.` Returns the
+/// data as hexadecimal digits if none of the compiled contracts declares the error.
+#[must_use]
+pub fn describe_revert(data: &[u8]) -> String {
+    let mut errors = ALL
+        .iter()
+        .flat_map(|(_, artifact)| artifact.compiled().errors);
+    let found = errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..4]));
+    let Some((signature, meaning)) = found else {
+        return format!("unknown error 0x{}", hex::encode(data));
+    };
+    let mut text = signature.split('(').next().unwrap_or_default().to_owned();
+    let words = data[4..].chunks(32).map(U256::from_be_slice);
+    let arguments: Vec<_> = words.map(|word| format!("{word:#x}")).collect();
+    if !arguments.is_empty() {
+        text = format!("{text}({})", arguments.join(", "));
+    }
+    match meaning.is_empty() {
+        true => text,
+        false => format!("{text}: {meaning}"),
     }
 }
 

@@ -62,13 +62,17 @@ const TABLE: &[(&str, &str)] = &[
         "statement-suite",
         "storage circuit-audit proof smart-contracts",
     ),
+    (
+        "devnet",
+        "storage storage-tikv secrets program proof smart-contracts",
+    ),
     ("mixer", APPLICATION),
     ("token-transfer", APPLICATION),
     ("merkle-proof", APPLICATION),
     ("password-verifier", APPLICATION),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom program ptau proof smart-contracts statement-suite mixer token-transfer merkle-proof password-verifier",
+        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom program ptau proof smart-contracts statement-suite devnet mixer token-transfer merkle-proof password-verifier",
     ),
     (
         "bench",
@@ -82,7 +86,8 @@ const TABLE: &[(&str, &str)] = &[
 ];
 
 /// Crates that an application of `zk-prove` may use. An application must not use another application.
-const APPLICATION: &str = "storage zk-store gadgets circom proof statement-suite smart-contracts";
+const APPLICATION: &str =
+    "storage secrets zk-store gadgets circom proof statement-suite smart-contracts devnet";
 
 /// Crates that the tests of any crate may use.
 const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support"];

@@ -12,7 +12,8 @@ contract HostileToken {
         Reenters,
         MovesNothing,
         Reverts,
-        GivesABonus
+        GivesABonus,
+        ChargesThePayer
     }
 
     Behaviour public behaviour;
@@ -50,7 +51,7 @@ contract HostileToken {
             (reentrySucceeded, reentryReturned) = target.call(data);
         }
         if (now_ != Behaviour.ReturnsFalse && now_ != Behaviour.MovesNothing) {
-            balanceOf[from] -= amount;
+            balanceOf[from] -= now_ == Behaviour.ChargesThePayer ? amount + 1 : amount;
             uint256 given = now_ == Behaviour.KeepsAFee ? amount - 1 : amount;
             balanceOf[to] += now_ == Behaviour.GivesABonus ? given + 1 : given;
         }

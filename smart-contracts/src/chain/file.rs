@@ -1,4 +1,4 @@
-//! The file `chain.json`, which stores a chain: accounts with code and storage, and all events.
+//! The file `chain.json`, which stores a chain: accounts with code and storage, all events, and the names of contracts.
 //!
 //! Numbers are written as hexadecimal text with `0x`, maps in order, so that two equal chains have equal files.
 
@@ -18,7 +18,8 @@ use super::{Block, Chain, Event};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
-const VERSION: u32 = 1;
+/// Chains of version 1 contain contracts with security flaws, and with other functions than the current contracts.
+const VERSION: u32 = 2;
 
 /// Reasons why reading or writing the chain file fails.
 #[derive(Debug, thiserror::Error)]
@@ -40,7 +41,7 @@ pub enum ChainFileError {
         error: JsonError,
     },
     /// The file has a format version that this program cannot read.
-    #[error("{}: unknown version: {version}; this program reads version {VERSION}", path.display())]
+    #[error("{} has version {version}, but this program reads only version {VERSION}, whose contracts are different. Start again in a new directory; to withdraw from the old one, use the program that created it", path.display())]
     Version {
         /// Path of the file.
         path: PathBuf,
@@ -58,6 +59,8 @@ struct Saved {
     timestamp: u64,
     accounts: BTreeMap<Address, SavedAccount>,
     events: Vec<Event>,
+    #[serde(default)]
+    names: BTreeMap<String, Address>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -89,7 +92,9 @@ impl Chain {
         let temporary = directory.join(TEMPORARY);
         let write = || -> std::io::Result<()> {
             let json = serde_json::to_vec(&self.to_saved())?;
-            let mut file = File::create(&temporary)?;
+            // Never open an existing file: it could be a link to another file. If it cannot be removed, `create_new` fails.
+            let _ = fs::remove_file(&temporary);
+            let mut file = File::create_new(&temporary)?;
             file.write_all(&json)?;
             file.sync_all()?;
             fs::rename(&temporary, &path)?;
@@ -137,6 +142,7 @@ impl Chain {
             timestamp: self.block.timestamp,
             accounts: accounts.collect(),
             events: self.events.clone(),
+            names: self.names.clone(),
         }
     }
 }
@@ -162,6 +168,7 @@ impl Saved {
                 timestamp: self.timestamp,
             },
             events: self.events,
+            names: self.names,
         }
     }
 }

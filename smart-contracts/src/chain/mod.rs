@@ -29,6 +29,7 @@ mod file;
 
 pub use file::ChainFileError;
 
+use std::collections::BTreeMap;
 use std::fmt::Debug;
 
 use alloy_primitives::{Address, Bytes, Log, TxKind, U256};
@@ -67,6 +68,15 @@ pub struct Event {
     pub log: Log,
 }
 
+impl Event {
+    /// Returns the decoded event, if it has the type `E` and `contract` emitted it.
+    #[must_use]
+    pub fn decode<E: SolEvent>(&self, contract: Address) -> Option<E> {
+        let log = (self.log.address == contract).then_some(&self.log)?;
+        E::decode_log(log).ok().map(|decoded| decoded.data)
+    }
+}
+
 /// The result of a successful transaction.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receipt<T = Bytes> {
@@ -86,7 +96,7 @@ pub struct Receipt<T = Bytes> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CallError {
     /// The contract reverted.
-    #[error("execution reverted with error data 0x{}", alloy_primitives::hex::encode(.data))]
+    #[error("{}", crate::contracts::describe_revert(.data))]
     Reverted {
         /// The contract's ABI-encoded error.
         data: Bytes,
@@ -136,6 +146,7 @@ pub struct Chain {
     chain_id: u64,
     block: Block,
     events: Vec<Event>,
+    names: BTreeMap<String, Address>,
 }
 
 impl Chain {
@@ -147,6 +158,7 @@ impl Chain {
             chain_id,
             block,
             events: Vec::new(),
+            names: BTreeMap::new(),
         }
     }
 
@@ -177,8 +189,18 @@ impl Chain {
     pub fn events_of<E: SolEvent>(&self, contract: Address) -> impl Iterator<Item = E> + '_ {
         self.events
             .iter()
-            .filter(move |event| event.log.address == contract)
-            .filter_map(|event| E::decode_log(&event.log).ok().map(|decoded| decoded.data))
+            .filter_map(move |event| event.decode(contract))
+    }
+
+    /// Gives a contract a name. The name is saved with the chain, so that it never refers to a contract that the chain has lost.
+    pub fn set_name(&mut self, name: &str, contract: Address) {
+        self.names.insert(name.to_owned(), contract);
+    }
+
+    /// Returns the contract with the name `name`.
+    #[must_use]
+    pub fn named(&self, name: &str) -> Option<Address> {
+        self.names.get(name).copied()
     }
 
     /// Returns an account's balance in wei.

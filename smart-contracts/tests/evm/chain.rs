@@ -55,8 +55,8 @@ fn damaged_chain_file_is_refused_with_reason() {
     let damages = [
         (good[..good.len() / 2].to_owned(), "chain.json"),
         (
-            good.replacen("\"version\":1", "\"version\":2", 1),
-            "version: 2",
+            good.replacen("\"version\":2", "\"version\":1", 1),
+            "Start again in a new directory",
         ),
         (
             good.replacen("\"balance\":\"0x", "\"balance\":\"0xzz", 1),
@@ -102,7 +102,7 @@ fn contract_sees_the_chosen_block_number_time_and_payment() {
 #[test]
 fn failed_transaction_changes_only_the_nonce() {
     let mut chain = new_chain();
-    let arguments = (Address::repeat_byte(9), ether(1));
+    let arguments = (crate::support::Prover::of(3).deploy(&mut chain), ether(1));
     let mixer = deploy(&mut chain, contracts::MIXER, &arguments);
     let commitment = arbitrary(1);
     let deposit = Mixer::depositCall { commitment };
@@ -127,9 +127,9 @@ fn failed_transaction_changes_only_the_nonce() {
         chain.send(ALICE, BOB, U256::ZERO, Bytes::new()),
         Err(CallError::Halted { .. })
     ));
-    // The nonce counts the deployment of the mixer and the two failed transactions, but not the transaction that could not start.
+    // The nonce counts the deployments of verifier and mixer and the two failed transactions, but not the transaction that could not start.
     let token = deploy(&mut chain, contracts::DEMO_TOKEN, &());
-    assert_eq!(token, ALICE.create(3));
+    assert_eq!(token, ALICE.create(4));
 }
 
 #[test]

@@ -177,8 +177,7 @@ fn of_registry(table: &mut Table) {
         &call(&mut scene.chain, scene.registry, &second),
     );
     let commitment = arbitrary(5);
-    let action = Registry::changeActionCall { commitment };
-    let action = view(&scene.chain, scene.registry, &action);
+    let action = (registry::CHANGE, commitment.into());
     let change = Registry::changeCall {
         proof: scene.prove(arbitrary(1), 2, action, ALICE),
         user: first.user,

@@ -24,10 +24,6 @@ pub(crate) struct Scene {
 pub(crate) fn scene() -> Scene {
     let mut chain = new_chain();
     let verifier = Prover::of(3).deploy(&mut chain);
-    scene_with_verifier(chain, verifier)
-}
-
-fn scene_with_verifier(mut chain: Chain, verifier: Address) -> Scene {
     let mixer = deploy(&mut chain, contracts::MIXER, &(verifier, ether(1)));
     let root = U256::ZERO;
     let mut scene = Scene { chain, mixer, root };
@@ -197,9 +193,36 @@ fn note_stays_unspent_if_recipient_or_relayer_reverts() {
     scene.withdraw(&to_hostile).unwrap();
 }
 
+/// The recipient's code is an endless loop.
 #[test]
-fn mixer_without_verifier_contract_refuses_withdrawals() {
-    let mut scene = scene_with_verifier(new_chain(), Address::repeat_byte(0x99));
-    let withdrawal = scene.withdrawal(arbitrary(2), BOB, NOBODY, U256::ZERO);
-    assert!(scene.withdraw(&withdrawal).is_err());
+fn recipient_cannot_use_up_the_gas_of_the_relayer() {
+    let mut scene = scene();
+    let hostile = Address::repeat_byte(0x99);
+    let endless = Bytes::from_static(&[0x5b, 0x5f, 0x56]);
+    scene.chain.put_code(hostile, endless);
+    let withdrawal = scene.withdrawal(arbitrary(2), hostile, CAROL, U256::ONE);
+    let error = scene.withdraw(&withdrawal).map(drop).unwrap_err();
+    let is_limited = matches!(error, CallError::Reverted { gas, .. } if gas < 400_000);
+    assert!(is_limited, "{error:?}");
+}
+
+#[test]
+fn no_contract_can_be_created_with_a_wrong_verifier() {
+    let mut chain = new_chain();
+    let token = deploy(&mut chain, contracts::DEMO_TOKEN, &());
+    let of_one_input = Prover::of(1).deploy(&mut chain);
+    for verifier in [Address::repeat_byte(0x99), token, of_one_input] {
+        for (contract, arguments) in [
+            (contracts::MIXER, (verifier, ether(1)).abi_encode()),
+            (contracts::SHIELDED_TOKEN, (verifier, token).abi_encode()),
+            (contracts::REGISTRY, verifier.abi_encode()),
+            (
+                contracts::MEMBERSHIP,
+                (verifier, ALICE, U256::ONE).abi_encode(),
+            ),
+        ] {
+            let outcome = chain.deploy(ALICE, &contract.creation_code(), &arguments);
+            assert_reverts(outcome, &Mixer::NotAVerifier);
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Tests of the registry of users: unique names, and logins through another contract.
 
-use alloy_primitives::{Address, B256, U256, keccak256};
+use alloy_primitives::{Address, B256, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::{Registry, Verifier};
 use smart_contracts::chain::Chain;
@@ -8,11 +8,14 @@ use smart_contracts::contracts;
 
 use crate::support::{
     ALICE, BOB, CHAIN_ID, Prover, arbitrary, assert_reverts, call, context, deploy, new_chain,
-    order, through_a_contract, view,
+    order, through_a_contract,
 };
 
 const USER: B256 = B256::repeat_byte(0x11);
 const ACTION: B256 = B256::repeat_byte(0x22);
+/// The values of the contract's enum `Purpose`.
+const LOGIN: u8 = 0;
+pub(crate) const CHANGE: u8 = 1;
 const EXPIRY: u64 = 1_700_000_060;
 
 pub(crate) struct Scene {
@@ -38,7 +41,7 @@ impl Scene {
         &self,
         commitment: U256,
         nonce: u64,
-        action: B256,
+        (purpose, action): (u8, B256),
         sender: Address,
     ) -> [U256; 8] {
         let bound = (
@@ -47,6 +50,7 @@ impl Scene {
             USER,
             U256::from(nonce),
             U256::from(EXPIRY),
+            U256::from(purpose),
             action,
             sender,
         );
@@ -55,7 +59,7 @@ impl Scene {
 
     pub(crate) fn login(&self, nonce: u64) -> Registry::loginCall {
         Registry::loginCall {
-            proof: self.prove(arbitrary(1), nonce, ACTION, ALICE),
+            proof: self.prove(arbitrary(1), nonce, (LOGIN, ACTION), ALICE),
             user: USER,
             action: ACTION,
             expiry: U256::from(EXPIRY),
@@ -70,7 +74,7 @@ fn login_proof_must_name_the_calling_contract_as_sender() {
     let batch = deploy(&mut scene.chain, contracts::BATCH, &());
     let for_alice = scene.login(0);
     let for_batch = Registry::loginCall {
-        proof: scene.prove(arbitrary(1), 0, ACTION, batch),
+        proof: scene.prove(arbitrary(1), 0, (LOGIN, ACTION), batch),
         ..for_alice.clone()
     };
     let mut send = |call: &_| through_a_contract(&mut scene.chain, batch, scene.registry, &[call]);
@@ -105,13 +109,32 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
     assert_eq!((event.user, event.commitment), (other, arbitrary(2)));
 }
 
-/// The hash contains the text "change commitment", so that it differs from the hashes of all other actions.
+/// A service chooses the action of a login, and could choose the one that a change of the password has (bug Z19 in docs/security.md).
 #[test]
-fn password_change_hash_includes_a_domain_tag() {
-    let scene = scene();
+fn login_proof_cannot_change_the_password() {
+    let mut scene = scene();
     let commitment = arbitrary(5);
-    let action = Registry::changeActionCall { commitment };
-    let action = view(&scene.chain, scene.registry, &action);
-    let tagged = ("change commitment", commitment).abi_encode_params();
-    assert_eq!(action, keccak256(tagged));
+    let change = |purpose| Registry::changeCall {
+        proof: scene.prove(arbitrary(1), 0, (purpose, commitment.into()), ALICE),
+        user: USER,
+        commitment,
+        expiry: U256::from(EXPIRY),
+    };
+    let (stolen, meant) = (change(LOGIN), change(CHANGE));
+    let outcome = scene.chain.call(ALICE, scene.registry, U256::ZERO, &stolen);
+    assert_reverts(outcome, &Verifier::ProofRejected);
+    call(&mut scene.chain, scene.registry, &meant);
+}
+
+#[test]
+fn reverts_are_described_by_name() {
+    let mut scene = scene();
+    let again = Registry::registerCall {
+        user: USER,
+        commitment: arbitrary(2),
+    };
+    let outcome = scene.chain.call(BOB, scene.registry, U256::ZERO, &again);
+    let error = outcome.map(drop).unwrap_err().to_string();
+    assert_eq!(error, "UserTaken: The user name is already registered.");
+    assert_eq!(contracts::describe_revert(&[1]), "unknown error 0x01");
 }

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, Bytes, U256, keccak256};
 use alloy_sol_types::{SolCall, SolError, SolValue};
 use ark_bn254::Fr;
 use gadgets::poseidon;
-use smart_contracts::abi::ShieldedToken::{Transaction, transactCall, transactReturn};
+use smart_contracts::abi::ShieldedToken::{Transaction, depositCall, transactCall};
 use smart_contracts::abi::{DemoToken, HostileToken, ShieldedToken};
 use smart_contracts::chain::{CallError, Chain, Receipt};
 use smart_contracts::contracts;
@@ -33,6 +33,7 @@ enum Behaviour {
     MovesNothing,
     Reverts,
     GivesABonus,
+    ChargesThePayer,
 }
 
 fn scene_with(token: contracts::Artifact) -> Scene {
@@ -121,12 +122,18 @@ impl Scene {
         }
     }
 
-    pub(crate) fn transact(
-        &mut self,
-        t: &Transaction,
-    ) -> Result<Receipt<transactReturn>, CallError> {
-        let call = self.call(t);
-        self.chain.call(ALICE, self.pool, U256::ZERO, &call)
+    fn deposit_call(&self, t: &Transaction) -> depositCall {
+        let transactCall { proof, t } = self.call(t);
+        depositCall { proof, t }
+    }
+
+    /// Calls `deposit` if the transaction brings tokens in, and otherwise `transact`.
+    pub(crate) fn transact(&mut self, t: &Transaction) -> Result<Receipt, CallError> {
+        let data = match t.amountIn.is_zero() {
+            true => self.call(t).abi_encode(),
+            false => self.deposit_call(t).abi_encode(),
+        };
+        self.chain.send(ALICE, self.pool, U256::ZERO, data.into())
     }
 
     fn balance(&self, account: Address) -> U256 {
@@ -256,6 +263,33 @@ fn token_that_delivers_a_wrong_amount_is_refused() {
 }
 
 #[test]
+fn payout_of_a_wrong_amount_is_refused() {
+    let mut scene = hostile_scene();
+    scene.transact(&scene.transaction(1, 500, 0, 0)).unwrap();
+    for (behaviour, amount_in, amount_out, fee, sent) in [
+        (Behaviour::MovesNothing, 0, 10, 0, 0),
+        (Behaviour::MovesNothing, 0, 10, 10, 0),
+        (Behaviour::ChargesThePayer, 0, 10, 0, 11),
+        // The pool could never pay this token out, so it refuses deposits too.
+        (Behaviour::ChargesThePayer, 10, 0, 0, 11),
+    ] {
+        scene.behave(behaviour, Bytes::new());
+        let outcome = scene.transact(&scene.transaction(2, amount_in, amount_out, fee));
+        let sent = U256::from(sent);
+        assert_reverts(outcome, &ShieldedToken::WrongAmountSent { sent });
+    }
+}
+
+/// Alice has approved the pool for her own deposits, and relays the call of another user.
+#[test]
+fn relayer_never_pays_for_a_deposit() {
+    let mut scene = scene();
+    let relayed = scene.call(&scene.transaction(1, 5000, 20, 10));
+    let outcome = scene.chain.call(ALICE, scene.pool, U256::ZERO, &relayed);
+    assert_reverts(outcome, &ShieldedToken::UnexpectedDeposit);
+}
+
+#[test]
 fn reentrant_call_from_token_is_refused() {
     let mut scene = hostile_scene();
     scene.transact(&scene.transaction(1, 500, 0, 0)).unwrap();
@@ -280,7 +314,7 @@ fn reentrant_call_from_token_is_refused() {
 fn deposit_takes_tokens_from_the_calling_contract() {
     let mut scene = scene();
     let batch = deploy(&mut scene.chain, contracts::BATCH, &());
-    let deposit = scene.call(&scene.transaction(1, 500, 0, 0));
+    let deposit = scene.deposit_call(&scene.transaction(1, 500, 0, 0));
     let outcome = through_a_contract(&mut scene.chain, batch, scene.pool, &[&deposit]);
     assert_reverts(outcome, &ShieldedToken::TransferFailed);
 }
@@ -295,9 +329,8 @@ fn one_transaction_can_call_the_shielded_pool_twice() {
     assert_eq!(scene.leaf_count(), U256::from(2));
 }
 
-/// Each call adds a leaf with two notes to the tree, even a withdrawal.
 #[test]
-fn full_shielded_pool_refuses_transactions() {
+fn full_shielded_pool_accepts_only_calls_without_new_notes() {
     let mut scene = scene();
     scene.transact(&scene.transaction(1, 500, 0, 0)).unwrap();
     let almost = U256::from((1 << 20) - 1);
@@ -308,6 +341,13 @@ fn full_shielded_pool_refuses_transactions() {
         let t = scene.transaction(n, amount_in, amount_out, 0);
         assert_reverts(scene.transact(&t), &ShieldedToken::TreeFull);
     }
+    let empty = hash(&[U256::ZERO; 3]);
+    let mut exit = scene.transaction(6, 0, 400, 0);
+    exit.commitments[0] = empty;
+    assert_reverts(scene.transact(&exit), &ShieldedToken::TreeFull);
+    exit.commitments[1] = empty;
+    scene.transact(&exit).unwrap();
+    assert_eq!(scene.balance(BOB), U256::from(500));
 }
 
 #[test]

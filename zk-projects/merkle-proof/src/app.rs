@@ -2,22 +2,26 @@
 //! (*signals*).
 //!
 //! Guarantees: a proof stays valid when leaves are added, because earlier roots stay known. [`Group::accept`] accepts one signal from each
-//! member in each *scope*, which is the subject of the signal. It stores the signal's nullifier before it returns.
+//! member in each *scope*, which is the subject of the signal. It stores the signal's nullifier before it returns, and several
+//! verifiers may share a store. The store does not learn which member prepares a proof. With [`Group::at_root`], a program that changes the
+//! store cannot add members.
 //!
 //! Limits: [`Group`] does not verify proofs; the caller must do that before [`Group::accept`]. [`Group`] does not know which member a leaf
-//! belongs to.
+//! belongs to. [`Group::accept`] trusts the store, and only one process may add leaves.
+
+use std::collections::BTreeSet;
 
 use ark_bn254::Fr;
+use ark_ff::AdditiveGroup;
 use gadgets::nullifier;
 use storage::Engine;
-use zk_store::{Batch, NullifierSet, StoreError, TreeStore};
+use zk_store::{LocalTree, NullifierSet, StoreError, Transaction, TreeStore};
 
 use crate::identity::Identity;
-use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of};
+use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
 
 const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
-/// Maximum number of leaves that are added in one batch. Such a batch, which also contains the new inner nodes, stays within the limits of
-/// every storage engine.
+/// Maximum number of values that are recorded in one transaction, which then stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;
 
 /// An error from [`Group`].
@@ -75,25 +79,56 @@ pub fn read_leaves(text: &str) -> Result<Vec<Fr>, LeavesError> {
 #[derive(Debug)]
 pub struct Group<E> {
     engine: E,
+    /// The root of the list, if it comes from a source that is trusted more than the store.
+    trusted_root: Option<Fr>,
+    /// The leaves that belong to public values.
+    values: NullifierSet,
     used_nullifiers: NullifierSet,
 }
 
 impl<E: Engine> Group<E> {
-    /// Creates a group whose state is stored in `engine`.
+    /// Opens the group whose state is stored in `engine`. Trusts the store: every stored leaf is a member.
     pub fn new(engine: E) -> Self {
         Self {
             engine,
+            trusted_root: None,
+            values: NullifierSet::new("merkle/values"),
             used_nullifiers: NullifierSet::new("merkle/heard"),
         }
     }
 
-    /// Returns the number of leaves in the tree.
+    /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do not belong to this root are ignored, and
+    /// [`Self::add`] overwrites them.
+    pub fn at_root(engine: E, root: Fr) -> Self {
+        Self {
+            trusted_root: Some(root),
+            ..Self::new(engine)
+        }
+    }
+
+    /// Returns the number of leaves in the tree: members and public values.
     ///
     /// # Errors
     ///
     /// If the store fails.
     pub fn leaves(&self) -> Result<u64, GroupError> {
-        Ok(LEAVES.leaves(&self.engine)?)
+        let count = LEAVES.leaf_count_at_root(&self.engine, self.root()?)?;
+        Ok(count.unwrap_or(0))
+    }
+
+    /// Returns the number of members: the leaves that are not public values.
+    ///
+    /// # Errors
+    ///
+    /// If the store fails.
+    pub fn members(&self) -> Result<u64, GroupError> {
+        let values = self.values.all(&self.engine)?;
+        let tree = self.load()?;
+        let members = tree
+            .leaves()
+            .iter()
+            .filter(|leaf| **leaf != Fr::ZERO && values.binary_search(leaf).is_err());
+        Ok(members.count() as u64)
     }
 
     /// Returns the tree's current root.
@@ -102,31 +137,50 @@ impl<E: Engine> Group<E> {
     ///
     /// If the store fails.
     pub fn root(&self) -> Result<Fr, GroupError> {
-        Ok(LEAVES.root(&self.engine)?)
+        Ok(self
+            .trusted_root
+            .map_or_else(|| LEAVES.root(&self.engine), Ok)?)
     }
 
-    /// Adds members' leaves and returns the new root. Writes a long list in several batches: after a crash, the tree may contain only the
-    /// first part of the list.
+    fn load(&self) -> Result<LocalTree<3>, GroupError> {
+        Ok(LEAVES.load(&self.engine, self.root()?)?)
+    }
+
+    /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and leaves that the tree contains already. Writes
+    /// a long list in several transactions: after a crash, the store may contain only the first part of the list.
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// If the store fails, or its leaves do not lead to the root.
     pub fn add(&mut self, leaves: &[Fr]) -> Result<Fr, GroupError> {
-        for piece in leaves.chunks(PIECE) {
-            let mut batch = Batch::new();
-            LEAVES.append(&self.engine, piece, &mut batch)?;
-            self.engine.write(&batch).map_err(StoreError::from)?;
-        }
-        self.root()
+        // Compute the new root in memory, from verified leaves: the caller publishes it, so it must not depend on the store.
+        let mut tree = self.load()?;
+        let mut seen: BTreeSet<Fr> = tree.leaves().iter().copied().chain([Fr::ZERO]).collect();
+        let new: Vec<Fr> = leaves
+            .iter()
+            .copied()
+            .filter(|leaf| seen.insert(*leaf))
+            .collect();
+        tree.append(&new)?;
+        LEAVES.follow(&self.engine, tree.leaves(), tree.root())?;
+        self.trusted_root = self.trusted_root.map(|_| tree.root());
+        Ok(tree.root())
     }
 
-    /// Adds the hashes of public values as leaves, and returns the new root.
+    /// Adds the leaves of public values, and returns the new root.
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// As [`Self::add`].
     pub fn add_values(&mut self, values: &[Fr]) -> Result<Fr, GroupError> {
-        let leaves: Vec<Fr> = values.iter().map(|value| leaf_of(*value)).collect();
+        let leaves: Vec<Fr> = values.iter().copied().map(leaf_of_value).collect();
+        for piece in leaves.chunks(PIECE) {
+            let mut transaction = Transaction::new(&self.engine);
+            for leaf in piece {
+                self.values.insert(&mut transaction, *leaf);
+            }
+            transaction.commit().map_err(StoreError::from)?;
+        }
         self.add(&leaves)
     }
 
@@ -166,7 +220,7 @@ impl<E: Engine> Group<E> {
         value: Fr,
         signal: Fr,
     ) -> Result<(PublicValue, ValuePath), GroupError> {
-        let (root, path) = self.find(leaf_of(value))?;
+        let (root, path) = self.find(leaf_of_value(value))?;
         let public = PublicValue {
             root,
             leaf: value,
@@ -176,16 +230,15 @@ impl<E: Engine> Group<E> {
     }
 
     fn find(&self, leaf: Fr) -> Result<(Fr, ValuePath), GroupError> {
-        let position = LEAVES.position(&self.engine, leaf)?;
-        let position = position.ok_or(GroupError::NotMember {
-            leaves: self.leaves()?,
+        let tree = self.load()?;
+        let path = tree.path_of(leaf).ok_or(GroupError::NotMember {
+            leaves: tree.leaves().len() as u64,
         })?;
-        let path = LEAVES.path(&self.engine, position)?;
         let path = ValuePath {
-            position,
+            position: path.position,
             path: path.siblings,
         };
-        Ok((self.root()?, path))
+        Ok((tree.root(), path))
     }
 
     /// Accepts a member's message (signal) whose proof the caller has verified, and stores its nullifier. `scope` is the subject for which
@@ -202,15 +255,9 @@ impl<E: Engine> Group<E> {
         let known = LEAVES.leaf_count_at_root(&self.engine, public.root)?;
         let members = known.ok_or(GroupError::UnknownRoot)?;
         // A member's nullifier is different in each scope, so one set of used nullifiers is enough for all scopes.
-        if self
-            .used_nullifiers
-            .contains(&self.engine, public.nullifier)?
-        {
-            return Err(GroupError::NullifierUsed);
+        match self.used_nullifiers.claim(&self.engine, public.nullifier)? {
+            true => Ok(members),
+            false => Err(GroupError::NullifierUsed),
         }
-        let mut batch = Batch::new();
-        self.used_nullifiers.insert(&mut batch, public.nullifier);
-        self.engine.write(&batch).map_err(StoreError::from)?;
-        Ok(members)
     }
 }

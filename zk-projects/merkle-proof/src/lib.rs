@@ -16,6 +16,8 @@
 
 pub mod app;
 pub mod circuit;
+#[cfg(feature = "cli")]
+pub mod cli;
 pub mod identity;
 pub mod statement;
 

@@ -29,15 +29,15 @@
 //! public   root, leaf, signal
 //! private  position, path
 //!
-//! root = the root that path leads to from P1(leaf) at position
+//! root = the root that path leads to from P2("keyproof value", leaf) at position
 //! ```
 //!
 //! This proof shows that a public value is in the tree, so the verifier does not need to hash a path of 16 levels. Anyone who has the list
 //! of values can create such a proof for each of them: the proof does not authenticate the prover, has no nullifier, and hides only the
-//! position.
+//! position. The leaf of a value is another kind of hash than the leaf of a member: otherwise anyone could use the value as a secret.
 
 use ark_bn254::Fr;
-use ark_ff::UniformRand;
+use ark_ff::{PrimeField, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::merkle::{Path, Quaternary, Tree};
 use gadgets::nullifier;
@@ -119,10 +119,21 @@ pub struct ValuePath {
 
 proof::secret_debug!(ValuePath);
 
-/// Returns the leaf for a member's secret or for a public value: the Poseidon hash of this number.
+/// Returns the leaf for a member's secret: the Poseidon hash of this number.
 #[must_use]
 pub fn leaf_of(secret: Fr) -> Fr {
     hash(&[secret])
+}
+
+/// Returns the domain tag of the leaves of public values: the text "keyproof value" as a number.
+pub(crate) fn value_tag() -> Fr {
+    Fr::from_be_bytes_mod_order(b"keyproof value")
+}
+
+/// Returns the leaf for a public value: the Poseidon hash of a tag and the value.
+#[must_use]
+pub fn leaf_of_value(value: Fr) -> Fr {
+    hash(&[value_tag(), value])
 }
 
 const ROOT: PublicInput = PublicInput::of_field(
@@ -149,7 +160,12 @@ impl Statement for Membership {
     }
 
     fn check(public: &Public, private: &Private) -> Result<(), InputError> {
-        check_path(public.root, private.secret, private.position, &private.path)?;
+        check_path(
+            public.root,
+            leaf_of(private.secret),
+            private.position,
+            &private.path,
+        )?;
         if nullifier::scoped(private.secret, public.scope) != public.nullifier {
             let problem = "is not the hash of private.secret and public.scope";
             return Err(InputError::new("public.nullifier", problem));
@@ -159,7 +175,7 @@ impl Statement for Membership {
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Public, Private) {
         let (secret, scope) = (Fr::rand(random), Fr::rand(random));
-        let (root, path) = sample_tree(secret, random);
+        let (root, path) = sample_tree(leaf_of(secret), random);
         let public = Public {
             root,
             nullifier: nullifier::scoped(secret, scope),
@@ -189,12 +205,17 @@ impl Statement for PublicMembership {
     }
 
     fn check(public: &PublicValue, private: &ValuePath) -> Result<(), InputError> {
-        check_path(public.root, public.leaf, private.position, &private.path)
+        check_path(
+            public.root,
+            leaf_of_value(public.leaf),
+            private.position,
+            &private.path,
+        )
     }
 
     fn example<R: RngCore + CryptoRng>(random: &mut R) -> (PublicValue, ValuePath) {
         let leaf = Fr::rand(random);
-        let (root, path) = sample_tree(leaf, random);
+        let (root, path) = sample_tree(leaf_of_value(leaf), random);
         let public = PublicValue {
             root,
             leaf,
@@ -208,25 +229,25 @@ impl Statement for PublicMembership {
     }
 }
 
-fn check_path(root: Fr, value: Fr, position: u64, siblings: &[[Fr; 3]]) -> Result<(), InputError> {
+fn check_path(root: Fr, leaf: Fr, position: u64, siblings: &[[Fr; 3]]) -> Result<(), InputError> {
     let shape = TREE.check_path(position, siblings);
     shape.map_err(|error| {
         InputError::new(format!("private.{}", error.field()), error.to_string())
     })?;
     let siblings = siblings.to_vec();
-    if (Path { position, siblings }).root(leaf_of(value)) != root {
+    if (Path { position, siblings }).root(leaf) != root {
         let problem = "does not lead to public.root from this leaf";
         return Err(InputError::new("private.path", problem));
     }
     Ok(())
 }
 
-fn sample_tree<R: RngCore>(value: Fr, random: &mut R) -> (Fr, Path<3>) {
+fn sample_tree<R: RngCore>(leaf: Fr, random: &mut R) -> (Fr, Path<3>) {
     let mut leaves: Vec<Fr> = (0..random.gen_range(0..20))
         .map(|_| Fr::rand(random))
         .collect();
     let position = leaves.len() as u64;
-    leaves.push(leaf_of(value));
+    leaves.push(leaf);
     leaves.extend((0..random.gen_range(0..5)).map(|_| Fr::rand(random)));
     let mut tree = Tree::new(TREE);
     tree.append(&leaves).expect("there is room for 25 leaves");

@@ -18,6 +18,8 @@
 
 pub mod app;
 pub mod circuit;
+#[cfg(feature = "cli")]
+pub mod cli;
 pub mod note;
 pub mod statement;
 

@@ -1,18 +1,20 @@
 //! The user's side: derives the secrets behind a commitment from a password and a key file.
 //!
 //! Guarantees: a guess costs at least [`Cost::MINIMUM`], even if a malicious registry sends a low cost or a short salt to get a commitment
-//! that is cheap to guess. Passwords, keys and values derived from them are wiped.
+//! that is cheap to guess. Passwords, keys and values derived from them are wiped. A challenge is answered only if it matches the user's
+//! [`Intent`].
 //!
-//! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry can guess passwords.
+//! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry or records a login can guess passwords.
 
 use argon2::{Algorithm, Argon2, Params, Version};
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, PrimeField};
 use ark_std::rand::{CryptoRng, RngCore};
+use gadgets::context::Word;
 use zeroize::Zeroizing;
 use zk_store::{ChecksumTextError, decode_checksummed, encode_checksummed};
 
-use crate::statement::{Challenge, Private, Public, identity, user_word};
+use crate::statement::{Action, Challenge, Private, Public, identity, user_word};
 
 /// Length of the Argon2id output in bytes. The output is 128 bits longer than r, so its remainder modulo r is almost uniform.
 const HASH_BYTES: usize = 48;
@@ -89,6 +91,11 @@ pub enum ClientError {
         /// The maximum value.
         most: u32,
     },
+    /// The challenge differs from the user's intent. Contains the name of the part that differs.
+    #[error(
+        "the challenge is for another {0} than you asked for: an attacker may have replaced it"
+    )]
+    OtherChallenge(&'static str),
     /// Argon2 refuses the combination of parameters, or there is not enough memory.
     #[error("Argon2id cannot be computed: {0}")]
     Argon2(argon2::Error),
@@ -138,6 +145,20 @@ pub struct Registration {
     pub cost: Cost,
     /// The commitment to the user's secrets.
     pub commitment: Fr,
+}
+
+/// The login that the user wants. The client must know these values itself, and never copy them from a challenge: an attacker could ask the
+/// registry for a challenge for their own session, and pass it to the user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Intent {
+    /// Id of the contract's chain; 0 for a registry without a blockchain.
+    pub chain_id: u64,
+    /// The registry's address; zeros for a registry without a blockchain.
+    pub contract: [u8; 20],
+    /// The effect that the proof allows.
+    pub action: Action,
+    /// The client's own session, as in [`Challenge::session`].
+    pub session: Word,
 }
 
 /// The secrets of a user at one service. Wiped when dropped, never printed.
@@ -209,13 +230,31 @@ impl Secrets {
     }
 
     /// Returns the inputs of the proof with which the user answers a login challenge.
-    #[must_use]
-    pub fn login(&self, challenge: &Challenge) -> (Public, Private) {
+    ///
+    /// # Errors
+    ///
+    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from `intent`.
+    pub fn login(
+        &self,
+        intent: &Intent,
+        challenge: &Challenge,
+    ) -> Result<(Public, Private), ClientError> {
+        for (part, is_same) in [
+            ("user", identity(challenge.user) == self.0.identity),
+            ("chain", challenge.chain_id == intent.chain_id),
+            ("contract", challenge.contract == intent.contract),
+            ("action", challenge.action == intent.action),
+            ("session", challenge.session == intent.session),
+        ] {
+            if !is_same {
+                return Err(ClientError::OtherChallenge(part));
+            }
+        }
         let public = Public {
             commitment: self.commitment(),
             context: challenge.context(),
         };
-        (public, self.0.clone())
+        Ok((public, self.0.clone()))
     }
 }
 

@@ -12,15 +12,17 @@
 //! # Limits
 //!
 //! **The password is hashed outside the circuit**: Argon2id needs much memory by design, which a circuit cannot afford. The proof shows
-//! knowledge of the hash. **An attacker who reads the registry can guess passwords**, at the price of one Argon2id for each guess, unless
+//! knowledge of the hash. **An attacker who reads the registry, or records one login, can guess passwords**, at the price of one Argon2id for each guess, unless
 //! the commitment also hides a key file, which is the default.
 
+#[cfg(feature = "cli")]
+pub mod cli;
 pub mod client;
 pub mod registry;
 pub mod statement;
 
-pub use client::{ClientError, Cost, KeyFile, Registration, Secrets};
+pub use client::{ClientError, Cost, Intent, KeyFile, Registration, Secrets};
 pub use registry::{LoginError, Record, Registry};
-pub use statement::{Challenge, Login, Private, Public, user_word};
+pub use statement::{Action, Challenge, Login, Private, Public, user_word};
 /// The error for a text that is not a valid key file.
 pub use zk_store::ChecksumTextError;

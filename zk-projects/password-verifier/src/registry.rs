@@ -1,25 +1,27 @@
 //! A registry without a blockchain: users, their commitments and nonces, in a storage engine.
 //!
 //! Guarantees: a proof logs in once, because its nonce is marked as used on disk before the login is acknowledged. A proof for another
-//! user, action or session is refused, and so is an expired one.
+//! user, action or session is refused, and so is an expired one. Several servers may share a store: at most one of them accepts a proof or a
+//! name.
 //!
 //! Limits: a name belongs to the first user who registers it. Attempts are not limited: a wrong password gives no valid proof, so that each
-//! attempt costs one verification.
+//! attempt costs one verification. If a server stops during a registration, the name may be taken without belonging to a user.
 //!
 //! ```text
 //! password/user/USER        commitment (32), memory, passes, lanes (4 each), salt
-//! password/nonce/USER       logins so far (8)            USER is user_word, 32 bytes
+//! password/name/USER        a claim of the name          USER is user_word, 32 bytes
+//! password/login/USER NONCE a claim of the nonce (8)
 //! ```
 
 use ark_bn254::Fr;
 use gadgets::context::Word;
 use proof::statement::Statement;
 use proof::verify::{Proof, Verifier, VerifyError};
-use storage::Engine;
-use zk_store::{Batch, StoreError, number_bytes, read_number};
+use storage::{Direction, Engine, KeyRange};
+use zk_store::{StoreError, claim, number_bytes, read_number};
 
 use crate::client::{Cost, Registration};
-use crate::statement::{Challenge, Login, Public, user_word};
+use crate::statement::{Action, Challenge, Login, Public, user_word};
 
 /// Longest time in seconds that a challenge is valid. The shorter it is, the less time an attacker has to use a stolen proof.
 pub const MAX_OPEN_S: u64 = 600;
@@ -81,8 +83,13 @@ impl<E: Engine> Registry<E> {
     ///
     /// [`LoginError::Taken`], or [`LoginError::Store`] if the store fails.
     pub fn register(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
-        let key = user_key(&user_word(&self.service, user));
-        if self.engine.contains(&key).map_err(StoreError::from)? {
+        let word = user_word(&self.service, user);
+        let exists = self
+            .engine
+            .contains(&user_key(&word))
+            .map_err(StoreError::from)?;
+        let name = [b"password/name/", &word[..]].concat();
+        if exists || !claim(&self.engine, &name).map_err(StoreError::from)? {
             return Err(LoginError::Taken);
         }
         self.replace(user, registration)
@@ -113,12 +120,16 @@ impl<E: Engine> Registry<E> {
         let value = self.engine.get(&key).map_err(StoreError::from)?;
         let value = value.ok_or(LoginError::Unknown)?;
         let registration = from_bytes(&value).ok_or_else(|| StoreError::damaged(&key))?;
-        let key = nonce_key(user);
-        let nonce = match self.engine.get(&key).map_err(StoreError::from)? {
+        let prefix = logins_key(user);
+        let mut logins = self
+            .engine
+            .scan_keys(&KeyRange::prefix(&prefix), Direction::Reverse);
+        let nonce = match logins.next().transpose().map_err(StoreError::from)? {
             None => 0,
-            Some(value) => {
-                let bytes = value[..].try_into();
-                u64::from_be_bytes(bytes.map_err(|_| StoreError::damaged(&key))?)
+            Some(key) => {
+                let last = key[prefix.len()..].first_chunk();
+                let next = last.and_then(|last| u64::from_be_bytes(*last).checked_add(1));
+                next.ok_or_else(|| StoreError::damaged(&key))?
             }
         };
         Ok(Record {
@@ -146,7 +157,7 @@ impl<E: Engine> Registry<E> {
             user: user_word(&self.service, user),
             nonce: self.record(user)?.nonce,
             expiry_s: now_s.saturating_add(MAX_OPEN_S),
-            action,
+            action: Action::Login(action),
             session,
         })
     }
@@ -165,7 +176,8 @@ impl<E: Engine> Registry<E> {
         verifier: &Verifier,
         now_s: u64,
     ) -> Result<(), LoginError> {
-        let is_ours = (challenge.chain_id, challenge.contract) == (0, [0; 20]);
+        let is_ours = (challenge.chain_id, challenge.contract) == (0, [0; 20])
+            && matches!(challenge.action, Action::Login(_));
         let is_long = challenge.expiry_s > now_s.saturating_add(MAX_OPEN_S);
         if !is_ours || is_long || challenge.session != *session {
             return Err(LoginError::Foreign);
@@ -183,10 +195,15 @@ impl<E: Engine> Registry<E> {
         };
         let verdict = verifier.verify(&Login::public_inputs(&public), proof);
         verdict.map_err(LoginError::Refused)?;
-        let mut batch = Batch::new();
-        let next = (record.nonce + 1).to_be_bytes();
-        batch.put(nonce_key(&challenge.user), next.to_vec());
-        Ok(self.engine.write(&batch).map_err(StoreError::from)?)
+        let key = [
+            &logins_key(&challenge.user)[..],
+            &record.nonce.to_be_bytes(),
+        ]
+        .concat();
+        match claim(&self.engine, &key).map_err(StoreError::from)? {
+            true => Ok(()),
+            false => Err(LoginError::Used),
+        }
     }
 }
 
@@ -194,8 +211,8 @@ fn user_key(user: &Word) -> Vec<u8> {
     [b"password/user/", &user[..]].concat()
 }
 
-fn nonce_key(user: &Word) -> Vec<u8> {
-    [b"password/nonce/", &user[..]].concat()
+fn logins_key(user: &Word) -> Vec<u8> {
+    [b"password/login/", &user[..]].concat()
 }
 
 fn to_bytes(registration: &Registration) -> Vec<u8> {

@@ -16,7 +16,7 @@
 //! | input | chosen by | attack | prevented by |
 //! |---|---|---|---|
 //! | commitment | the registry, from the user's record | logging in as another user | looked up by the verifier, never taken from the caller |
-//! | context | the verifier, from the challenge | a copied proof, sent again or by another sender, for another action or service | the verifier hashes chain, contract, user, nonce, expiry, action and session itself; the nonce increases with each login |
+//! | context | the verifier, from the challenge | a copied proof, sent again or by another sender, for another action or service | the verifier hashes chain, contract, user, nonce, expiry, purpose, action and session itself; the nonce increases with each login |
 //! | identity | the user's registration | one commitment in two services, which links them or lets one of them log in at the other | `identity` is a hash of both names with their lengths |
 //!
 //! A proof cannot be replayed: each login changes the nonce in the next context.
@@ -85,6 +85,15 @@ pub fn user_word(service: &str, user: &str) -> Word {
     keccak(&bytes)
 }
 
+/// The effect that a proof allows. The variant is bound to the proof separately from its content, which a service may choose.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Action {
+    /// A login for an action: keccak256 of a description, or a value that a contract computes from its call.
+    Login(Word),
+    /// A change of the password to this new commitment.
+    Change(Fr),
+}
+
 /// The values that a login's proof is bound to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Challenge {
@@ -98,23 +107,28 @@ pub struct Challenge {
     pub nonce: u64,
     /// Time at which the challenge expires, in seconds since 1970.
     pub expiry_s: u64,
-    /// The action that the login allows: keccak256 of a description, or a value that a contract computes from its call.
-    pub action: Word,
+    /// The effect that the proof allows.
+    pub action: Action,
     /// The session that is logged in: the address of a transaction's sender, or the public key of a session (or its hash).
     pub session: Word,
 }
 
 impl Challenge {
-    /// Returns `uint256(keccak256(abi.encode(chain_id, contract, user, nonce, expiry, action, session))) % r`.
+    /// Returns `uint256(keccak256(abi.encode(chain_id, contract, user, nonce, expiry, purpose, action, session))) % r`.
     #[must_use]
     pub fn context(&self) -> Fr {
+        let (purpose, action) = match self.action {
+            Action::Login(action) => (0, action),
+            Action::Change(commitment) => (1, zk_store::number_bytes(commitment)),
+        };
         context::hash(&[
             abi_encode_uint(self.chain_id.into()),
             abi_encode_address(self.contract),
             self.user,
             abi_encode_uint(self.nonce.into()),
             abi_encode_uint(self.expiry_s.into()),
-            self.action,
+            abi_encode_uint(purpose),
+            action,
             self.session,
         ])
     }
@@ -151,7 +165,7 @@ impl Statement for Login {
             user,
             nonce: random.gen_range(0..100),
             expiry_s: random.r#gen(),
-            action: random.r#gen(),
+            action: Action::Login(random.r#gen()),
             session: random.r#gen(),
         };
         let private = Private {

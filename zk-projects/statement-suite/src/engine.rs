@@ -1,7 +1,7 @@
-//! An engine for tests of failed writes.
+//! An engine for tests of failed writes, of simultaneous writes, and of what a store learns.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use storage::{
@@ -13,6 +13,13 @@ use storage::{
 pub struct LimitedEngine {
     engine: Arc<MemoryEngine>,
     writes_left: Arc<AtomicUsize>,
+    observer: Arc<Mutex<Observer>>,
+}
+
+#[derive(Default)]
+struct Observer {
+    reads: Vec<String>,
+    before_write: Option<Box<dyn FnOnce() + Send>>,
 }
 
 impl LimitedEngine {
@@ -22,7 +29,23 @@ impl LimitedEngine {
         Self {
             engine: Arc::default(),
             writes_left: Arc::new(AtomicUsize::new(writes)),
+            observer: Arc::default(),
         }
+    }
+
+    fn observer(&self) -> MutexGuard<'_, Observer> {
+        self.observer.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the keys and ranges that were read since the last call.
+    #[must_use]
+    pub fn take_reads(&self) -> Vec<String> {
+        std::mem::take(&mut self.observer().reads)
+    }
+
+    /// Runs `other` directly before the next write, like another process that uses the store at the same time.
+    pub fn before_next_write(&self, other: impl FnOnce() + Send + 'static) {
+        self.observer().before_write = Some(Box::new(other));
     }
 
     /// Sets the number of writes that are still accepted.
@@ -39,14 +62,17 @@ impl LimitedEngine {
 
 impl Reader for LimitedEngine {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        self.observer().reads.push(format!("{key:?}"));
         self.engine.get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        self.observer().reads.push(format!("{keys:?}"));
         self.engine.multi_get(keys)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        self.observer().reads.push(format!("{range:?}"));
         self.engine.scan(range, direction)
     }
 
@@ -65,6 +91,10 @@ impl Engine for LimitedEngine {
     }
 
     fn write(&self, batch: &Batch) -> storage::Result<()> {
+        let other = self.observer().before_write.take();
+        if let Some(other) = other {
+            other();
+        }
         let Some(left) = self.writes_left().checked_sub(1) else {
             let path = "memory".into();
             return Err(storage::Error::DiskFull { path });

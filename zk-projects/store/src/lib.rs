@@ -3,38 +3,44 @@
 //! # What it is
 //!
 //! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NullifierSet`] stores used nullifiers and other numbers.
-//! Both only add records to a [`Batch`] that the application writes, so that related changes are stored together or not at all.
+//! A [`Transaction`] collects changes and reads its own writes, so that related changes are stored together or not at all. [`LocalTree`] is
+//! a verified copy of a stored tree in memory. [`claim()`] lets only one of several processes use a nonce, a name or a nullifier.
 //!
 //! # What it guarantees
 //!
-//! After a crash the tree is that of a completed batch: leaves, inner nodes, count and root agree. Every root after a batch stays known,
-//! with its number of leaves.
+//! After a crash the tree is that of a committed transaction: leaves, inner nodes, count and root agree. A root stays known, with its number
+//! of leaves, until one of these leaves is changed or removed.
+//!
+//! The store may belong to an attacker. [`TreeStore::load`] reads all leaves, so the store does not learn which leaf the caller needs, and
+//! compares them with a root that the caller trusts. [`TreeStore::follow`] repairs a tree that differs from the caller's list of leaves.
 //!
 //! # Limits
 //!
-//! Paths are available only for the current root. Each tree has one writer: of two batches made from the same state, the second would
-//! overwrite the first. Applications therefore lock the directory and take `&mut self`.
+//! Each tree has one writer: of two transactions that began in the same state, the second would overwrite the first. Applications therefore
+//! lock the directory and take `&mut self`. [`TreeStore::path`] shows the store which leaf is read: use it only with a private store.
 //!
 //! # How it works
 //!
 //! ```text
 //! NAME/leaves                     number of leaves, 8 bytes
 //! NAME/node/LEVEL POSITION        number, 32 bytes           LEVEL 1 byte, POSITION 8 bytes
-//! NAME/leaf/NUMBER                position of its first appearance, 8 bytes
 //! NAME/known/ROOT                 number of leaves of the tree with this root
-//! NAME/NUMBER                     (a set) empty
+//! NAME/NUMBER                     (a set) empty; after a claim, the key ends with 16 random bytes
 //! ```
 //!
 //! All integers are big-endian, so that scans return them in ascending order.
 
+mod claim;
 mod numbers;
 mod text;
+mod transaction;
 mod tree;
 
+pub use claim::claim;
 pub use numbers::{NullifierSet, number_bytes, read_number};
-pub use storage::Batch;
 pub use text::{ChecksumTextError, decode_checksummed, encode_checksummed};
-pub use tree::TreeStore;
+pub use transaction::Transaction;
+pub use tree::{LocalTree, TreeStore};
 
 use gadgets::merkle::MerkleError;
 
@@ -47,6 +53,14 @@ pub enum StoreError {
     /// The tree is full, does not contain the requested leaf, or a node is missing in the store.
     #[error("{0}")]
     Tree(MerkleError<std::convert::Infallible>),
+    /// The leaves do not lead to the root that the caller trusts.
+    #[error(
+        "the leaves of the tree `{tree}` do not lead to the expected root: the store was changed by another program, or belongs to another contract. Restore it from a backup"
+    )]
+    WrongRoot {
+        /// Name of the tree.
+        tree: &'static str,
+    },
     /// A stored value does not have the expected format.
     #[error(
         "the value of `{key}` is damaged: restore the directory from a backup, or rebuild it from the chain's events"

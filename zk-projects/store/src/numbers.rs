@@ -2,9 +2,9 @@
 
 use ark_bn254::Fr;
 use ark_ff::{BigInteger, PrimeField};
-use storage::{Batch, Reader};
+use storage::{Direction, Engine, KeyRange, Reader};
 
-use crate::StoreError;
+use crate::{StoreError, Transaction, claim};
 
 /// Returns a number as 32 bytes, big-endian, so that keys are in numeric order.
 #[must_use]
@@ -47,11 +47,36 @@ impl NullifierSet {
     ///
     /// If the engine fails.
     pub fn contains(&self, reader: &impl Reader, number: Fr) -> Result<bool, StoreError> {
-        Ok(reader.contains(&self.key(number))?)
+        Ok(claim::count(reader, &self.key(number))? > 0)
     }
 
-    /// Adds a number to the set. The change takes effect when `batch` is written.
-    pub fn insert(&self, batch: &mut Batch, number: Fr) {
-        batch.put(self.key(number), Vec::new());
+    /// Returns all numbers of the set in ascending order.
+    ///
+    /// # Errors
+    ///
+    /// If the engine fails or a stored key is damaged.
+    pub fn all(&self, reader: &impl Reader) -> Result<Vec<Fr>, StoreError> {
+        let keys = reader.scan_keys(&KeyRange::prefix(&self.prefix), Direction::Forward);
+        let numbers = keys.map(|key| {
+            let key = key?;
+            let number = key[self.prefix.len()..].get(..32).and_then(read_number);
+            number.ok_or_else(|| StoreError::damaged(&key))
+        });
+        numbers.collect()
+    }
+
+    /// Adds a number to the set.
+    pub fn insert(&self, transaction: &mut Transaction<'_>, number: Fr) {
+        transaction.put(self.key(number), Vec::new());
+    }
+
+    /// Adds a number to the set, and returns whether it was new. If several processes add the same number, at most one of them gets `true`:
+    /// see [`claim()`].
+    ///
+    /// # Errors
+    ///
+    /// If the engine fails.
+    pub fn claim(&self, engine: &impl Engine, number: Fr) -> Result<bool, StoreError> {
+        Ok(claim(engine, &self.key(number))?)
     }
 }

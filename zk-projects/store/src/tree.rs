@@ -1,11 +1,16 @@
 //! A Merkle tree in a storage engine.
 
 use ark_bn254::Fr;
-use gadgets::merkle::{MerkleParams, Path};
-use storage::{Batch, Reader};
+use gadgets::merkle::{MerkleError, MerkleParams, Path, Tree};
+use gadgets::poseidon::hash;
+use storage::{Direction, Engine, KeyRange, Reader};
 
-use crate::StoreError;
 use crate::numbers::{number_bytes, read_number};
+use crate::{StoreError, Transaction};
+
+/// Maximum number of leaves that [`TreeStore::follow`] adds in one transaction. Such a transaction, which also contains the new inner
+/// nodes, stays within the limits of every storage engine.
+const PIECE: usize = 1 << 12;
 
 /// A Merkle tree in a storage engine. All keys of the tree begin with its name. The tree has no state in memory: all data is read from the
 /// engine.
@@ -44,58 +49,189 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     ///
     /// If the engine fails or a stored value is damaged.
     pub fn root(&self, reader: &impl Reader) -> Result<Fr, StoreError> {
-        let root = self.node(reader, self.shape.depth(), 0)?;
-        Ok(root.unwrap_or_else(|| self.shape.empty_subtree_roots()[self.shape.depth() as usize]))
+        match self.leaves(reader)? {
+            0 => Ok(self.empty_root()),
+            _ => self.existing_node(reader, self.shape.depth(), 0),
+        }
     }
 
-    /// Appends `leaves` to the tree; the change takes effect when `batch` is written. Returns the position of the first new leaf, and the
-    /// new root. A batch may contain only one append, because a second one would not see the leaves of the first.
+    /// Returns the root of the tree without leaves.
+    #[must_use]
+    pub fn empty_root(&self) -> Fr {
+        self.shape.empty_subtree_roots()[self.shape.depth() as usize]
+    }
+
+    /// Appends `leaves` to the tree. Returns the position of the first new leaf, and the new root.
     ///
     /// # Errors
     ///
     /// If the tree is full, the engine fails or a stored value is damaged.
     pub fn append(
         &self,
-        reader: &impl Reader,
+        transaction: &mut Transaction<'_>,
         leaves: &[Fr],
-        batch: &mut Batch,
     ) -> Result<(u64, Fr), StoreError> {
-        let count = self.leaves(reader)?;
-        let node = |level, position| self.node(reader, level, position);
+        let count = self.leaves(transaction)?;
+        let node = |level, position| self.node(transaction, level, position);
         let nodes = self.shape.append(count, leaves, node)?;
         let Some(root) = nodes.last().map(|node| node.value) else {
-            return Ok((count, self.root(reader)?));
+            return Ok((count, self.root(transaction)?));
         };
         for node in &nodes {
             let key = self.node_key(node.level, node.position);
-            batch.put(key, number_bytes(node.value).to_vec());
+            transaction.put(key, number_bytes(node.value).to_vec());
         }
-        let mut seen = std::collections::BTreeSet::new();
-        for (position, leaf) in (count..).zip(leaves) {
-            // Store only the first position of each leaf, which [`Self::position`] returns.
-            if seen.insert(leaf) && self.position(reader, *leaf)?.is_none() {
-                batch.put(self.leaf_key(*leaf), position.to_be_bytes().to_vec());
-            }
-        }
-        let count_after = (count + leaves.len() as u64).to_be_bytes();
-        batch.put(self.key("leaves", &[]), count_after.to_vec());
-        batch.put(
-            self.key("known/", &[&number_bytes(root)]),
-            count_after.to_vec(),
-        );
+        self.put_count(transaction, count + leaves.len() as u64, root);
         Ok((count, root))
     }
 
-    /// Returns the first position of a leaf, or `None` if the tree does not contain the leaf.
+    /// Replaces the leaf at `position`, and returns the new root. Roots that contain the old leaf are no longer known, so that a removed
+    /// member cannot use them.
+    ///
+    /// # Errors
+    ///
+    /// If there is no leaf at `position`, the engine fails or a stored value is damaged.
+    pub fn update(
+        &self,
+        transaction: &mut Transaction<'_>,
+        position: u64,
+        leaf: Fr,
+    ) -> Result<Fr, StoreError> {
+        let path = self.path(transaction, position)?;
+        self.forget_roots_after(transaction, position)?;
+        let (mut position, mut node) = (position, leaf);
+        for (level, siblings) in (0..).zip(path.siblings) {
+            transaction.put(self.node_key(level, position), number_bytes(node).to_vec());
+            let arity = SIBLINGS as u64 + 1;
+            let mut children = siblings.to_vec();
+            children.insert((position % arity) as usize, node);
+            (position, node) = (position / arity, hash(&children));
+        }
+        transaction.put(
+            self.node_key(self.shape.depth(), 0),
+            number_bytes(node).to_vec(),
+        );
+        let count = self.leaves(transaction)?;
+        self.put_count(transaction, count, node);
+        Ok(node)
+    }
+
+    /// Removes all leaves after the first `count`. Roots that contain a removed leaf are no longer known.
     ///
     /// # Errors
     ///
     /// If the engine fails or a stored value is damaged.
-    pub fn position(&self, reader: &impl Reader, leaf: Fr) -> Result<Option<u64>, StoreError> {
-        read_count(reader, &self.leaf_key(leaf))
+    pub fn truncate(
+        &self,
+        transaction: &mut Transaction<'_>,
+        count: u64,
+    ) -> Result<(), StoreError> {
+        if self.leaves(transaction).is_ok_and(|leaves| leaves <= count) {
+            return Ok(());
+        }
+        self.forget_roots_after(transaction, count)?;
+        // Append the last leaf again, which computes the nodes above it. Nodes further to the right stay in the engine, but are not read.
+        let before = count.saturating_sub(1);
+        transaction.put(self.key("leaves", &[]), before.to_be_bytes().to_vec());
+        if count > 0 {
+            let last = self.existing_node(transaction, 0, before)?;
+            self.append(transaction, &[last])?;
+        }
+        Ok(())
     }
 
-    /// Returns the path from the leaf at `position` to the current root.
+    /// Makes the stored tree contain exactly `leaves`, and checks that it then has the root `root`. Keeps the stored leaves up to the first
+    /// difference, such as a deposit that a reorganisation of the chain has dropped. Builds a damaged tree again.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::WrongRoot`] if `leaves` do not lead to `root`. Also if the tree is full or the engine fails.
+    pub fn follow(&self, engine: &impl Engine, leaves: &[Fr], root: Fr) -> Result<(), StoreError> {
+        let replace_after = |keep: usize| {
+            let mut transaction = Transaction::new(engine);
+            self.truncate(&mut transaction, keep as u64)?;
+            for piece in leaves[keep..].chunks(PIECE) {
+                self.append(&mut transaction, piece)?;
+                std::mem::replace(&mut transaction, Transaction::new(engine)).commit()?;
+            }
+            transaction.commit()?;
+            let count = self.leaf_count_at_root(engine, root)?;
+            match self.root(engine)? == root && count == Some(leaves.len() as u64) {
+                true => Ok(()),
+                false => Err(StoreError::WrongRoot { tree: self.name }),
+            }
+        };
+        let stored = self
+            .leaves(engine)
+            .and_then(|count| self.first_leaves(engine, count));
+        let outcome = stored.and_then(|stored| {
+            replace_after(
+                stored
+                    .iter()
+                    .zip(leaves)
+                    .take_while(|(a, b)| a == b)
+                    .count(),
+            )
+        });
+        match outcome {
+            Ok(()) | Err(StoreError::Storage(_)) => outcome,
+            Err(_) => replace_after(0),
+        }
+    }
+
+    /// Reads the tree that has the root `root` into memory, and computes its inner nodes again. Ignores leaves that were appended later.
+    /// The requests to the engine depend only on `root`, so the engine does not learn which leaf the caller needs.
+    ///
+    /// # Errors
+    ///
+    /// [`StoreError::WrongRoot`] if the stored leaves do not lead to `root`. Also if the engine fails or a stored value is damaged.
+    pub fn load(&self, reader: &impl Reader, root: Fr) -> Result<LocalTree<SIBLINGS>, StoreError> {
+        let count = self.leaf_count_at_root(reader, root)?.unwrap_or(0);
+        let mut local = LocalTree {
+            leaves: Vec::new(),
+            tree: Tree::new(self.shape),
+        };
+        local.append(&self.first_leaves(reader, count)?)?;
+        match local.root() == root {
+            true => Ok(local),
+            false => Err(StoreError::WrongRoot { tree: self.name }),
+        }
+    }
+
+    /// Returns the first `count` stored leaves, or fewer if some are missing.
+    fn first_leaves(&self, reader: &impl Reader, count: u64) -> Result<Vec<Fr>, StoreError> {
+        let range = KeyRange::half_open(self.node_key(0, 0), self.node_key(0, count));
+        let leaves = reader.scan(&range, Direction::Forward).map(|entry| {
+            let (key, value) = entry?;
+            read_number(&value).ok_or_else(|| StoreError::damaged(&key))
+        });
+        leaves.collect()
+    }
+
+    fn put_count(&self, transaction: &mut Transaction<'_>, count: u64, root: Fr) {
+        let count = count.to_be_bytes().to_vec();
+        transaction.put(self.key("leaves", &[]), count.clone());
+        transaction.put(self.key("known/", &[&number_bytes(root)]), count);
+    }
+
+    /// Forgets the roots of trees with more than `count` leaves.
+    fn forget_roots_after(
+        &self,
+        transaction: &mut Transaction<'_>,
+        count: u64,
+    ) -> Result<(), StoreError> {
+        let range = KeyRange::prefix(&self.key("known/", &[]));
+        let known: Vec<_> = transaction.scan(&range, Direction::Forward).collect();
+        for entry in known {
+            let (key, leaves) = entry?;
+            if leaves[..] > count.to_be_bytes()[..] {
+                transaction.delete(key);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the path from the leaf at `position` to the current root. The store sees which leaf this is; [`Self::load`] hides it.
     ///
     /// # Errors
     ///
@@ -117,7 +253,7 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         reader: &impl Reader,
         root: Fr,
     ) -> Result<Option<u64>, StoreError> {
-        if root == self.shape.empty_subtree_roots()[self.shape.depth() as usize] {
+        if root == self.empty_root() {
             return Ok(Some(0));
         }
         read_count(reader, &self.key("known/", &[&number_bytes(root)]))
@@ -128,8 +264,14 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         self.key("node/", &[&[level], &position.to_be_bytes()])
     }
 
-    fn leaf_key(&self, leaf: Fr) -> Vec<u8> {
-        self.key("leaf/", &[&number_bytes(leaf)])
+    fn existing_node(
+        &self,
+        reader: &impl Reader,
+        level: u32,
+        position: u64,
+    ) -> Result<Fr, StoreError> {
+        let node = self.node(reader, level, position)?;
+        node.ok_or(StoreError::Tree(MerkleError::Missing { level, position }))
     }
 
     fn node(
@@ -144,6 +286,45 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         };
         let number = read_number(&value).ok_or_else(|| StoreError::damaged(&key))?;
         Ok(Some(number))
+    }
+}
+
+/// A copy of a stored tree in memory: see [`TreeStore::load`].
+#[derive(Debug, Clone)]
+pub struct LocalTree<const SIBLINGS: usize> {
+    leaves: Vec<Fr>,
+    tree: Tree<SIBLINGS>,
+}
+
+impl<const SIBLINGS: usize> LocalTree<SIBLINGS> {
+    /// Returns all leaves in order.
+    #[must_use]
+    pub fn leaves(&self) -> &[Fr] {
+        &self.leaves
+    }
+
+    /// Returns the root.
+    #[must_use]
+    pub fn root(&self) -> Fr {
+        self.tree.root()
+    }
+
+    /// Returns the path of the first leaf that equals `leaf`, or `None` if the tree does not contain it.
+    #[must_use]
+    pub fn path_of(&self, leaf: Fr) -> Option<Path<SIBLINGS>> {
+        let position = self.leaves.iter().position(|found| *found == leaf)?;
+        self.tree.path(position as u64).ok()
+    }
+
+    /// Appends leaves to this copy. [`TreeStore::follow`] stores them.
+    ///
+    /// # Errors
+    ///
+    /// If the tree is full.
+    pub fn append(&mut self, leaves: &[Fr]) -> Result<(), StoreError> {
+        self.tree.append(leaves).map_err(StoreError::Tree)?;
+        self.leaves.extend(leaves);
+        Ok(())
     }
 }
 

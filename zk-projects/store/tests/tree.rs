@@ -5,16 +5,16 @@
 use ark_bn254::Fr;
 use gadgets::merkle::{Quaternary, Tree};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, MemoryEngine};
-use zk_store::{NullifierSet, StoreError, TreeStore, number_bytes, read_number};
+use storage::{Engine, MemoryEngine};
+use zk_store::{NullifierSet, StoreError, Transaction, TreeStore, number_bytes, read_number};
 
 const SHAPE: Quaternary = Quaternary::new(3);
 const TREE: TreeStore<3> = TreeStore::new("tree", SHAPE);
 
 fn append(engine: &impl Engine, leaves: &[Fr]) -> (u64, Fr) {
-    let mut batch = Batch::new();
-    let appended = TREE.append(engine, leaves, &mut batch).unwrap();
-    engine.write(&batch).unwrap();
+    let mut transaction = Transaction::new(engine);
+    let appended = TREE.append(&mut transaction, leaves).unwrap();
+    transaction.commit().unwrap();
     appended
 }
 
@@ -51,31 +51,62 @@ fn stored_merkle_tree_matches_a_tree_in_memory() {
     }
 }
 
-#[test]
-fn appended_leaves_are_stored_only_when_the_batch_is_written() {
-    let engine = MemoryEngine::new();
-    let before = TREE.root(&engine).unwrap();
-    TREE.append(&engine, &numbers(1..3), &mut Batch::new())
-        .unwrap();
-    assert_eq!(TREE.root(&engine).unwrap(), before);
-    assert_eq!(TREE.leaves(&engine).unwrap(), 0);
+fn root_of(leaves: &[Fr]) -> Fr {
+    let mut tree = Tree::new(SHAPE);
+    tree.append(leaves).unwrap();
+    tree.root()
 }
 
 #[test]
-fn lookup_of_a_repeated_leaf_returns_its_first_position() {
+fn transaction_reads_its_own_changes_and_stores_them_together() {
     let engine = MemoryEngine::new();
-    append(&engine, &[7, 8, 7].map(Fr::from));
-    append(&engine, &[7, 9].map(Fr::from));
-    for (leaf, position) in [(7, Some(0)), (8, Some(1)), (9, Some(4)), (10, None)] {
-        assert_eq!(
-            TREE.position(&engine, Fr::from(leaf)).unwrap(),
-            position,
-            "{leaf}"
-        );
+    let mut transaction = Transaction::new(&engine);
+    let (_, early) = TREE.append(&mut transaction, &numbers(1..4)).unwrap();
+    let (_, late) = TREE.append(&mut transaction, &numbers(4..20)).unwrap();
+    let mut expected = numbers(1..20);
+    expected[17] = Fr::from(99);
+    let root = TREE.update(&mut transaction, 17, expected[17]).unwrap();
+    assert_eq!(root, root_of(&expected));
+    assert!(TREE.update(&mut transaction, 19, root).is_err());
+    assert_eq!(TREE.leaves(&engine).unwrap(), 0);
+    transaction.commit().unwrap();
+    assert_eq!(TREE.path(&engine, 2).unwrap().root(expected[2]), root);
+    let known = [early, late, root].map(|root| TREE.leaf_count_at_root(&engine, root).unwrap());
+    assert_eq!(known, [Some(3), None, Some(19)]);
+}
+
+#[test]
+fn tree_follows_a_list_whose_last_leaves_were_replaced() {
+    for (kept, added) in [(0, 0), (0, 3), (1, 0), (4, 1), (16, 0), (17, 9), (20, 2)] {
+        let engine = MemoryEngine::new();
+        let (_, old) = append(&engine, &numbers(1..21));
+        let leaves = [numbers(1..kept + 1), numbers(100..100 + added)].concat();
+        let root = root_of(&leaves);
+        TREE.follow(&engine, &leaves, root).unwrap();
+        for (position, leaf) in (0..).zip(&leaves) {
+            assert_eq!(TREE.path(&engine, position).unwrap().root(*leaf), root);
+        }
+        assert_eq!(TREE.load(&engine, root).unwrap().leaves(), leaves);
+        let is_known = TREE.leaf_count_at_root(&engine, old).unwrap().is_some();
+        assert_eq!(is_known, kept == 20);
     }
-    // The tree contains the repeated leaf at its later positions too.
-    let path = TREE.path(&engine, 3).unwrap();
-    assert_eq!(path.siblings[0], [7, 8, 7].map(Fr::from));
+}
+
+#[test]
+fn changed_records_are_detected_and_repaired() {
+    let leaves = numbers(1..7);
+    let node = |level: u8| [b"tree/node/", &[level][..], &[0; 8]].concat();
+    for key in [node(0), node(1), node(3), b"tree/leaves".to_vec()] {
+        let engine = MemoryEngine::new();
+        let (_, root) = append(&engine, &leaves[..5]);
+        engine.put(&key, &number_bytes(Fr::from(77))).unwrap();
+        assert_eq!(TREE.load(&engine, root).is_err(), key == node(0));
+        TREE.follow(&engine, &leaves, root_of(&leaves)).unwrap();
+        let local = TREE.load(&engine, root_of(&leaves)).unwrap();
+        assert_eq!(local.path_of(leaves[5]).unwrap().position, 5);
+        let wrong = TREE.follow(&engine, &leaves, root);
+        assert!(matches!(wrong, Err(StoreError::WrongRoot { .. })));
+    }
 }
 
 #[test]
@@ -83,7 +114,7 @@ fn full_tree_and_damaged_node_return_errors() {
     let engine = MemoryEngine::new();
     append(&engine, &numbers(1..65));
     let error = TREE
-        .append(&engine, &numbers(1..2), &mut Batch::new())
+        .append(&mut Transaction::new(&engine), &numbers(1..2))
         .unwrap_err();
     assert_eq!(error.to_string(), "the tree is full: it holds 64 leaves");
     let error = TREE.path(&engine, 64).unwrap_err();
@@ -105,14 +136,18 @@ fn full_tree_and_damaged_node_return_errors() {
 }
 
 #[test]
-fn nullifier_set_contains_a_number_once_its_batch_is_written() {
+fn nullifier_set_contains_a_number_after_the_commit() {
     let (engine, set) = (MemoryEngine::new(), NullifierSet::new("spent"));
-    let mut batch = Batch::new();
-    set.insert(&mut batch, Fr::from(3));
+    let mut transaction = Transaction::new(&engine);
+    set.insert(&mut transaction, Fr::from(3));
+    assert!(set.contains(&transaction, Fr::from(3)).unwrap());
     assert!(!set.contains(&engine, Fr::from(3)).unwrap());
-    engine.write(&batch).unwrap();
+    transaction.commit().unwrap();
     assert!(set.contains(&engine, Fr::from(3)).unwrap());
     assert!(!set.contains(&engine, Fr::from(4)).unwrap());
+    let claims = [3, 4, 4].map(|number| set.claim(&engine, Fr::from(number)).unwrap());
+    assert_eq!(claims, [false, true, false]);
+    assert_eq!(set.all(&engine).unwrap(), numbers(3..5));
 }
 
 #[test]

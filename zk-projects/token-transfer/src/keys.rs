@@ -1,12 +1,16 @@
 //! The keys of an owner, and the address that receives notes.
 //!
 //! ```text
-//! seed (32 random bytes) -> secret_key = keccak256("keyproof spend" | seed) mod r      spends
-//!                        -> view_key   = keccak256("keyproof view" | seed)             reads
-//! address = P1(secret_key), X25519 point of view_key
+//! seed (32 random bytes) -> secret_key = keccak256("keyproof spend" | pool | seed) mod r      spends
+//!                        -> view_key   = keccak256("keyproof view" | pool | seed)             reads
+//! pool    = chain id (8 bytes), contract (20)
+//! address = P1(secret_key), X25519 point of view_key, pool
 //! ```
 //!
-//! As text an address is `keyproof-token-1-<owner, 32 bytes><view, 32><checksum, 4>` in hexadecimal digits ([`zk_store::encode_checksummed`]).
+//! A seed has other keys in each pool. Otherwise a sender could create the same note in two pools, and recognise its nullifier.
+//!
+//! As text an address is `keyproof-token-2-<owner, 32 bytes><view, 32><pool, 28><checksum, 4>` in hexadecimal digits
+//! ([`zk_store::encode_checksummed`]).
 
 use std::fmt;
 use std::str::FromStr;
@@ -23,7 +27,22 @@ use zk_store::{
 
 use crate::statement::public_key;
 
-const PREFIX: &str = "keyproof-token-1-";
+const PREFIX: &str = "keyproof-token-2-";
+
+/// A shielding contract on a chain.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Pool {
+    /// Id of the contract's chain.
+    pub chain_id: u64,
+    /// Address of the shielding contract.
+    pub contract: [u8; 20],
+}
+
+impl Pool {
+    fn to_bytes(self) -> Vec<u8> {
+        [&self.chain_id.to_be_bytes()[..], &self.contract].concat()
+    }
+}
 
 /// The keys of an owner. Wiped when dropped, never printed.
 #[derive(ZeroizeOnDrop)]
@@ -44,11 +63,11 @@ impl Keys {
         seed
     }
 
-    /// Derives the keys from a seed.
+    /// Derives the keys for one pool from a seed.
     #[must_use]
-    pub fn from_seed(seed: &[u8; 32]) -> Self {
+    pub fn from_seed(seed: &[u8; 32], pool: Pool) -> Self {
         let derive = |purpose: &[u8]| {
-            let input = Zeroizing::new([purpose, seed].concat());
+            let input = Zeroizing::new([purpose, &pool.to_bytes(), seed].concat());
             Zeroizing::new(keccak(&input))
         };
         let secret_key = Fr::from_be_bytes_mod_order(&*derive(b"keyproof spend"));
@@ -56,6 +75,7 @@ impl Keys {
         let address = Address {
             owner: public_key(secret_key),
             view: PublicKey::from(&view_key).to_bytes(),
+            pool,
         };
         Self {
             secret_key,
@@ -86,12 +106,18 @@ pub struct Address {
     pub owner: Fr,
     /// The X25519 point that notes are encrypted to.
     pub view: [u8; 32],
+    /// The only pool in which the owner looks for notes to this address.
+    pub pool: Pool,
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let content = [number_bytes(self.owner), self.view];
-        f.write_str(&encode_checksummed(PREFIX, content.as_flattened()))
+        let content = [
+            &number_bytes(self.owner)[..],
+            &self.view,
+            &self.pool.to_bytes(),
+        ];
+        f.write_str(&encode_checksummed(PREFIX, &content.concat()))
     }
 }
 
@@ -99,33 +125,46 @@ impl FromStr for Address {
     type Err = ChecksumTextError;
 
     fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
-        let content = decode_checksummed::<64>(PREFIX, text)?;
-        let (owner, view) = content.split_at(32);
-        Ok(Self {
-            owner: read_number(owner).ok_or(ChecksumTextError::Malformed)?,
-            view: view.try_into().map_err(|_| ChecksumTextError::Malformed)?,
-        })
+        let content = decode_checksummed::<92>(PREFIX, text)?;
+        let read = || {
+            let (owner, rest) = content.split_first_chunk::<32>()?;
+            let (view, rest) = rest.split_first_chunk()?;
+            let (chain_id, contract) = rest.split_first_chunk()?;
+            Some(Self {
+                owner: read_number(owner)?,
+                view: *view,
+                pool: Pool {
+                    chain_id: u64::from_be_bytes(*chain_id),
+                    contract: contract.try_into().ok()?,
+                },
+            })
+        };
+        read().ok_or(ChecksumTextError::Malformed)
     }
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
+
+    pub(crate) const POOL: Pool = Pool {
+        chain_id: 1,
+        contract: [1; 20],
+    };
 
     #[test]
     fn malformed_addresses_are_refused() {
-        let address = Keys::from_seed(&[7; 32]).address();
+        let address = Keys::from_seed(&[7; 32], POOL).address();
         assert_eq!(address.to_string().parse(), Ok(address));
         let foreign = "keyproof-mixer-1-00".parse::<Address>();
         assert_eq!(foreign, Err(ChecksumTextError::Prefix(PREFIX)));
         // The content has a public key that is not below r.
-        let content = [[0xff; 32], address.view];
-        let large = encode_checksummed(PREFIX, content.as_flattened());
+        let large = encode_checksummed(PREFIX, &[0xff; 92]);
         assert_eq!(large.parse::<Address>(), Err(ChecksumTextError::Malformed));
     }
 
     #[test]
     fn keys_are_not_printed() {
-        assert_eq!(format!("{:?}", Keys::from_seed(&[7; 32])), "Keys(..)");
+        assert_eq!(format!("{:?}", Keys::from_seed(&[7; 32], POOL)), "Keys(..)");
     }
 }

@@ -17,12 +17,14 @@
 //! read the notes that were sent to it, but cannot spend them.
 
 pub mod circuit;
+#[cfg(feature = "cli")]
+pub mod cli;
 pub mod keys;
 pub mod note;
 pub mod statement;
 pub mod wallet;
 
-pub use keys::{Address, Keys};
+pub use keys::{Address, Keys, Pool};
 pub use note::Note;
 pub use statement::{ExtData, Input, JoinSplit, Output, Private, Public};
 pub use wallet::{Event, PreparedTransfer, TransferRequest, Wallet, WalletError};

@@ -14,7 +14,7 @@
 //! Limits: there is no forward secrecy. The holder of a view key can read all notes that were ever sent to it.
 
 use ark_bn254::Fr;
-use ark_ff::UniformRand;
+use ark_ff::{AdditiveGroup, UniformRand};
 use ark_std::rand::{CryptoRng, RngCore};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit, Nonce};
@@ -52,6 +52,13 @@ pub fn amount(value: u128) -> Fr {
 }
 
 impl Note {
+    /// The note without value, owner and blinding. A transfer whose new notes are both this note adds no leaf to the tree.
+    pub const EMPTY: Self = Self {
+        value: 0,
+        owner: Fr::ZERO,
+        blinding: Fr::ZERO,
+    };
+
     /// Creates a note for an owner, with a random blinding.
     pub fn random<R: RngCore + CryptoRng>(value: u128, owner: Fr, random: &mut R) -> Self {
         Self {
@@ -153,7 +160,7 @@ mod tests {
     use super::*;
 
     fn keys(seed: u8) -> Keys {
-        Keys::from_seed(&[seed; 32])
+        Keys::from_seed(&[seed; 32], crate::keys::tests::POOL)
     }
 
     #[test]

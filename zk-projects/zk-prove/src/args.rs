@@ -1,6 +1,5 @@
 //! The arguments of the command line.
 
-pub(crate) mod apps;
 pub(crate) mod ceremony;
 pub(crate) mod keys;
 
@@ -20,7 +19,7 @@ Examples:
   zk-prove groth16 prove --wasm my_js/my.wasm --input my.json --keys my-keys
   zk-prove inspect circuit.zkey
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.
+Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect but a later step failed.
 Secrets are read from files that only their owner may open, from prompts, or from the environment, never from arguments.";
 
 /// Proves and verifies statements in zero knowledge (Groth16 over BN254, with snarkjs' files).
@@ -91,18 +90,8 @@ pub(crate) enum Command {
         /// Name of one application, as in `zk-prove list`. Default: all
         app: Option<String>,
     },
-    /// Mixer: deposit, and withdraw without showing which deposit was yours
-    #[command(subcommand)]
-    Mixer(apps::Mixer),
-    /// Password verifier: log in without sending the password
-    #[command(subcommand)]
-    Password(apps::Password),
-    /// Membership: send a message as a member of a group, without showing which member
-    #[command(subcommand)]
-    Merkle(apps::Merkle),
-    /// Shielded token: transfers with hidden amounts and owners
-    #[command(subcommand)]
-    Token(apps::Token),
+    #[command(flatten)]
+    Application(crate::applications::ApplicationCommand),
 }
 
 #[derive(Debug, Subcommand)]

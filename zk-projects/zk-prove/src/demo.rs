@@ -3,24 +3,13 @@
 use std::fmt;
 use std::path::Path;
 
-use program::CheckedKeyCache;
+use devnet::{CheckedKeyCache, DemoReport, Devnet};
 use serde::Serialize;
 
-use crate::apps::{self, DemoReport};
+use crate::applications::{self, Entry};
 use crate::commands::Outcome;
-use crate::devnet::Devnet;
 use crate::error::CliError;
 use crate::output::Output;
-
-type Demo = fn(&mut Devnet, &Path) -> Result<DemoReport, CliError>;
-
-/// The demos, in the order in which the course in `talent-plan` covers the applications.
-const ALL: &[(&str, Demo)] = &[
-    ("password-verifier", apps::password::demo),
-    ("merkle-proof", apps::merkle::demo),
-    ("mixer", apps::mixer::demo),
-    ("token-transfer", apps::token::demo),
-];
 
 #[derive(Serialize)]
 struct Table(Vec<DemoReport>);
@@ -77,8 +66,11 @@ impl fmt::Display for Table {
 
 /// Runs the demo of the application `app`, or all demos if `app` is `None`.
 pub(crate) fn run(app: Option<&str>, output: Output) -> Result<Outcome, CliError> {
-    let chosen: Vec<_> = ALL
+    let chosen: Vec<_> = applications::all()
         .iter()
+        .filter_map(|Entry(application, statements)| {
+            Some((statements.first()?.name(), application))
+        })
         .filter(|(name, _)| app.is_none_or(|app| app == *name))
         .collect();
     if chosen.is_empty() {
@@ -90,11 +82,11 @@ pub(crate) fn run(app: Option<&str>, output: Output) -> Result<Outcome, CliError
         tempfile::tempdir().map_err(CliError::io("create", Path::new("a directory")))?;
     let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
     let mut rows = Vec::new();
-    for (name, demo) in chosen {
+    for (name, application) in chosen {
         output.note(&format!(
             "{name}: creating a key, proving, calling the contract ..."
         ));
-        rows.push(demo(&mut devnet, directory.path())?);
+        rows.push(application.demo(&mut devnet, directory.path())?);
     }
     let is_as_expected = rows.iter().all(DemoReport::is_as_expected);
     output.print(&Table(rows))?;

@@ -5,12 +5,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 use circuit_audit::AuditError;
-use gadgets::circuit::SynthesisError;
-use merkle_proof::GroupError;
-use mixer::MixerError;
-use password_verifier::{ClientError, LoginError};
 use program::{KeyDirectoryError, ProgramError};
-use proof::field_text::NumberError;
 use proof::key::KeyError;
 use proof::prove::ProveError;
 use proof::setup::SetupError;
@@ -19,8 +14,6 @@ use proof::statement::InputError;
 use proof::verify::{VerifierError, VerifyError};
 use ptau::ceremony::CeremonyError;
 use ptau::powers::PrepareError;
-use smart_contracts::chain::{CallError, ChainFileError};
-use token_transfer::WalletError;
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
@@ -34,8 +27,6 @@ pub(crate) enum CliError {
         path: PathBuf,
         source: io::Error,
     },
-    #[error("{} is in use by another zk-prove: try again when it has finished", .0.display())]
-    InUse(PathBuf),
     #[error("{} exists and is not overwritten: choose another name", .0.display())]
     Exists(PathBuf),
     #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (proofs, public inputs and verification keys)", .0.display())]
@@ -59,8 +50,6 @@ pub(crate) enum CliError {
     Verifier(#[from] VerifierError),
     #[error("cannot create the proof: {0}")]
     Prove(#[from] ProveError),
-    #[error("the circuit cannot be built: {0}")]
-    Synthesis(SynthesisError),
     #[error(transparent)]
     Setup(#[from] SetupError),
     #[error(transparent)]
@@ -69,58 +58,22 @@ pub(crate) enum CliError {
     Prepare(#[from] PrepareError),
     #[error(transparent)]
     Audit(#[from] AuditError),
-    #[error("{} is not a text file (UTF-8)", .0.display())]
-    NotText(PathBuf),
-    #[error("the password or the key file is wrong; nothing was sent")]
-    WrongPassword,
-    #[error("no password: type it at the prompt, or pass a file with --password-file")]
-    NoPassword,
-    #[error("cannot ask for the password: {0}; pass a file with --password-file")]
-    Prompt(io::Error),
-    #[error(transparent)]
-    Client(#[from] ClientError),
-    #[error(transparent)]
-    Login(#[from] LoginError),
-    #[error(transparent)]
-    Group(#[from] GroupError),
-    #[error(transparent)]
-    Wallet(#[from] WalletError),
-    #[error(
-        "{0} is neither a wallet's address nor an account of the chain (0x and 40 hexadecimal digits)"
-    )]
-    Receiver(String),
-    #[error("{0} is not a valid number: {1}")]
-    Number(String, NumberError),
     #[error(transparent)]
     Solidity(#[from] ExportError),
-    #[error(transparent)]
-    Mixer(#[from] MixerError),
-    #[error("{} is damaged (expected the addresses of the contracts). Start again in another directory with --dir", .0.display())]
-    Contracts(PathBuf),
-    #[error("{} is damaged (expected the locations of the application stores). Restore it from a backup", .0.display())]
-    Stores(PathBuf),
-    #[error("--store: {0}")]
-    Store(#[from] storage_tikv::AddressError),
-    #[error("--store: {store} contains other data, or an old copy. The current data of {} is in {current}: pass that store, or an empty one", directory.display())]
-    StoreTaken {
-        store: storage_tikv::Location,
-        current: storage_tikv::Location,
-        directory: PathBuf,
-    },
-    #[error(transparent)]
-    Chain(#[from] ChainFileError),
-    #[error("the contract rejected the transaction: {0}")]
-    Call(#[from] CallError),
-    #[error(transparent)]
-    Contract(#[from] smart_contracts::verifier::VerifierError),
-    #[error(transparent)]
-    Storage(#[from] storage::Error),
+    #[error("{0}")]
+    Application(devnet::Error),
     #[error("the new proof does not verify: {0}")]
     Verify(#[from] VerifyError),
     #[error("the beacon's value is not an even number of hexadecimal digits")]
     BeaconValue,
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
+}
+
+impl From<devnet::Error> for CliError {
+    fn from(error: devnet::Error) -> Self {
+        Self::Application(error)
+    }
 }
 
 impl CliError {
@@ -145,11 +98,13 @@ impl CliError {
         matches!(self, Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
+    /// Returns whether the command's transaction is on the chain, although the command failed.
+    pub(crate) fn took_effect(&self) -> bool {
+        matches!(self, Self::Application(error) if error.kind() == devnet::ErrorKind::TookEffect)
+    }
+
     /// Returns whether the user entered an invalid command line.
     pub(crate) fn is_misuse(&self) -> bool {
-        matches!(
-            self,
-            Self::UnknownStatement(_) | Self::BeaconValue | Self::Receiver(_) | Self::Number(..)
-        )
+        matches!(self, Self::UnknownStatement(_) | Self::BeaconValue)
     }
 }

@@ -15,30 +15,36 @@
 //! ```text
 //!   args: command line      commands: one module for each group       statements: what can be proved, by name
 //!   output: text or JSON    paths: files                              error: errors with their remedies
-//!   prover: a statement with its loaded key
-//!   devnet: a directory with a local EVM, contracts and keys          apps: the applications in it      demo: all of them
-//!   stores: the locations of the applications' data
+//!   applications: the list of applications, which run on the crate `devnet`     demo: all of them
 //! ```
 
-mod apps;
+mod applications;
 mod args;
 mod commands;
 mod demo;
-mod devnet;
 mod error;
 mod output;
 mod paths;
 mod progress;
-mod prover;
 mod statements;
-mod stores;
 
 use std::process::ExitCode;
 
+pub use applications::Entry;
 use commands::Outcome;
+pub use statements::{BuiltIn, Proves};
 
 /// Exit code for an invalid command line.
 const MISUSE: u8 = 2;
+/// Exit code for a command that failed after its transaction took effect.
+const TOOK_EFFECT: u8 = 3;
+
+/// Runs the program with `applications` instead of the built-in ones, and returns its exit code. Only the first call in a process chooses
+/// the applications.
+pub fn main_with(applications: &'static [Entry]) -> ExitCode {
+    applications::OWN.get_or_init(|| applications);
+    main()
+}
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
@@ -50,6 +56,7 @@ pub fn main() -> ExitCode {
             eprintln!("zk-prove: {error}");
             match error.is_misuse() {
                 true => ExitCode::from(MISUSE),
+                false if error.took_effect() => ExitCode::from(TOOK_EFFECT),
                 false => ExitCode::FAILURE,
             }
         }

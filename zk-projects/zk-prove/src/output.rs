@@ -29,6 +29,11 @@ impl Output {
         }
     }
 
+    /// Returns the form of a result that the user chose.
+    pub(crate) fn choose<'a>(self, text: &'a str, json: &'a str) -> &'a str {
+        if self.json { json } else { text }
+    }
+
     /// Prints a message about the current step, if standard error is a terminal.
     pub(crate) fn note(self, what: &str) {
         if !self.json && io::stderr().is_terminal() {

@@ -5,7 +5,8 @@ use std::marker::PhantomData;
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use circuit_audit::AuditOptions;
-use program::{Circuit, Program, StatementProgram};
+use gadgets::circuit::SynthesisError;
+use program::{Circuit, Program, ProgramError, StatementProgram};
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::input;
 use proof::r1cs::R1cs;
@@ -15,7 +16,7 @@ use zeroize::Zeroizing;
 use crate::error::CliError;
 
 /// A statement that can be proved. The trait hides the type of the statement.
-pub(crate) trait BuiltIn: Sync {
+pub trait BuiltIn: Sync {
     /// Returns the statement's name on the command line.
     fn name(&self) -> &'static str;
     /// Returns a description of the statement in one line.
@@ -27,44 +28,37 @@ pub(crate) trait BuiltIn: Sync {
     /// Returns a random valid input as a JSON document.
     fn sample(&self) -> Zeroizing<String>;
     /// Returns the constraints, and the witness of a random valid input.
-    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), CliError>;
+    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), ProgramError>;
     /// Returns the circuit, for which keys are created.
-    fn circuit(&self) -> Result<Circuit, CliError>;
+    fn circuit(&self) -> Result<Circuit, ProgramError>;
     /// Returns the program that computes witnesses from input documents.
-    fn program(&self) -> Result<Box<dyn Program>, CliError>;
+    fn program(&self) -> Result<Box<dyn Program>, ProgramError>;
 }
 
-/// All statements, in the order in which the course in `talent-plan` covers them.
-pub(crate) const ALL: &[&dyn BuiltIn] = &[
-    &Proves::<password_verifier::Login>::new("log in with a password that the verifier never sees"),
-    &Proves::<merkle_proof::Membership>::new(
-        "send a message as a member of a group, one on each subject",
-    ),
-    &Proves::<merkle_proof::PublicMembership>::new("show that a public value is in a list"),
-    &Proves::<mixer::Withdraw>::new(
-        "withdraw from a pool of equal deposits without showing which was yours",
-    ),
-    &Proves::<token_transfer::JoinSplit>::new(
-        "transfer notes of a token without showing amounts or owners",
-    ),
-];
+/// Returns the statements of all applications.
+pub(crate) fn all() -> impl Iterator<Item = &'static dyn BuiltIn> {
+    crate::applications::all()
+        .iter()
+        .flat_map(|entry| entry.1)
+        .copied()
+}
 
 /// Returns the statement with the name `name`.
 pub(crate) fn find(name: &str) -> Result<&'static dyn BuiltIn, CliError> {
-    let found = ALL.iter().find(|app| app.name() == name);
-    found
-        .copied()
-        .ok_or_else(|| CliError::UnknownStatement(name.to_owned()))
+    let found = all().find(|app| app.name() == name);
+    found.ok_or_else(|| CliError::UnknownStatement(name.to_owned()))
 }
 
-/// Implements [`BuiltIn`] for the statement `S`.
-struct Proves<S> {
+/// The statement `S`, for the list of applications.
+pub struct Proves<S> {
     about: &'static str,
     statement: PhantomData<fn() -> S>,
 }
 
 impl<S> Proves<S> {
-    const fn new(about: &'static str) -> Self {
+    /// Creates the entry. `about` describes the statement in one line.
+    #[must_use]
+    pub const fn new(about: &'static str) -> Self {
         Self {
             about,
             statement: PhantomData,
@@ -94,18 +88,19 @@ impl<S: R1csCircuit + 'static> BuiltIn for Proves<S> {
         input::write::<S>(&public, &private, true)
     }
 
-    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), CliError> {
+    fn sampled(&self) -> Result<(R1cs, Zeroizing<Vec<Fr>>), ProgramError> {
         let (public, private) = S::example(&mut OsRng);
-        let r1cs = constraints::<S>(&public, &private).map_err(CliError::Synthesis)?;
-        let wires = witness::<S>(&public, &private).map_err(CliError::Synthesis)?;
+        let failed = |error: SynthesisError| ProgramError::Synthesis(error.into());
+        let r1cs = constraints::<S>(&public, &private).map_err(failed)?;
+        let wires = witness::<S>(&public, &private).map_err(failed)?;
         Ok((r1cs, Zeroizing::new(wires)))
     }
 
-    fn circuit(&self) -> Result<Circuit, CliError> {
-        Ok(Circuit::of_statement::<S>()?)
+    fn circuit(&self) -> Result<Circuit, ProgramError> {
+        Circuit::of_statement::<S>()
     }
 
-    fn program(&self) -> Result<Box<dyn Program>, CliError> {
+    fn program(&self) -> Result<Box<dyn Program>, ProgramError> {
         Ok(Box::new(StatementProgram::<S>::new()?))
     }
 }

@@ -13,6 +13,9 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
+#[path = "cli/devnet.rs"]
+mod devnet;
+
 /// An account of the local chain.
 const ACCOUNT: &str = "0x00000000000000000000000000000000000000b0";
 
@@ -229,10 +232,14 @@ fn failed_registration_can_be_repeated() {
     write_private(&at.join("password"), "correct horse\n");
     let command =
         |verb, key| format!("password {verb} --key {key} --user ann --password-file password");
-    done(at, "mixer deposit --note note");
-    fails_to_save(at, &command("register", "lost"));
+    done(
+        at,
+        "password register --no-key --user ben --password-file password",
+    );
+    fails_to_save(at, &command("register", "key"));
     done(at, &command("register", "key"));
-    ends_with(1, at, &command("register", "late"));
+    assert!(ends_with(1, at, &command("register", "late")).contains("already registered"));
+    assert!(!at.join("late").exists());
     done(at, &command("login", "key"));
 }
 
@@ -264,7 +271,7 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     fs::write(at.join("leaves"), format!("# members\n17\n{leaf}\n")).unwrap();
     let signal = "merkle signal --secret secret --message yes --scope";
     done(at, &format!("{signal} a --leaves leaves"));
-    ends_with(1, at, &format!("{signal} a"));
+    assert!(ends_with(1, at, &format!("{signal} a")).contains("AlreadySignalled"));
     done(at, &format!("{signal} b"));
     fs::write(at.join("values"), "41\n42\n").unwrap();
     done(at, "merkle add --leaves values --values");

@@ -6,6 +6,7 @@ use ark_std::rand::rngs::StdRng;
 use merkle_proof::identity::{number_of, scope_of};
 use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership, read_leaves};
 use proof::statement::Statement;
+use statement_suite::LimitedEngine;
 use storage::MemoryEngine;
 use storage::kvs::{LogEngine, Options};
 
@@ -29,6 +30,15 @@ fn group_member_can_send_only_one_message_per_topic() {
     assert_eq!(Membership::check(&said.0, &said.1), Ok(()));
     // A new member changes the root. A proof for the earlier root stays valid.
     open().add(&[member(3).leaf()]).unwrap();
+    // The format of the stored data must not change, because new versions must read existing directories.
+    assert_eq!(
+        statement_suite::describe_store(dir.path()),
+        "\
+merkle/leaves/known 2
+merkle/leaves/leaves 1
+merkle/leaves/node 20
+c7caebc668ee0d5a332452846504d55a331b7226ce818f4d537f06ba8f558c2a"
+    );
     assert_eq!(open().accept(&said.0, lunch).unwrap(), 3);
     let again = open()
         .prepare_signal(&restored, lunch, number_of(b"salad"))
@@ -40,17 +50,59 @@ fn group_member_can_send_only_one_message_per_topic() {
     assert!(matches!(error, GroupError::ForeignScope), "{error}");
     let other = open().prepare_signal(&restored, dinner, signal).unwrap();
     assert_eq!(open().accept(&other.0, dinner).unwrap(), 4);
-    // The format of the stored data must not change, because new versions must read existing directories.
+}
+
+#[test]
+fn two_verifiers_with_one_store_accept_a_message_once() {
+    let engine = LimitedEngine::new(usize::MAX);
+    let (mut first, mut second) = (Group::new(engine.clone()), Group::new(engine.clone()));
+    first.add(&[member(1).leaf()]).unwrap();
+    let scope = Fr::from(1);
+    let (public, _) = first.prepare_signal(&member(1), scope, scope).unwrap();
+    let copy = public.clone();
+    engine.before_next_write(move || assert!(second.accept(&copy, scope).is_ok()));
+    let outcome = first.accept(&public, scope);
+    assert!(matches!(outcome, Err(GroupError::NullifierUsed)));
+}
+
+/// The operator of a cluster sees all requests (bug Z21 in docs/security.md).
+#[test]
+fn store_gets_the_same_requests_for_every_member() {
+    let engine = LimitedEngine::new(usize::MAX);
+    let mut group = Group::new(engine.clone());
+    group
+        .add(&[1, 2, 3, 4, 5].map(|seed| member(seed).leaf()))
+        .unwrap();
+    drop(engine.take_reads());
+    let [first, last] = [1, 5].map(|seed| {
+        let scope = Fr::from(1);
+        group.prepare_signal(&member(seed), scope, scope).unwrap();
+        engine.take_reads()
+    });
+    assert_eq!(first, last);
+}
+
+#[test]
+fn leaf_that_an_intruder_stores_never_enters_the_root() {
+    let [ann, ben, intruder] = [1, 2, 3].map(|seed| member(seed).leaf());
+    let engine = LimitedEngine::new(usize::MAX);
+    let published = Group::new(engine.clone()).add(&[ann]).unwrap();
+    Group::new(engine.clone()).add(&[intruder]).unwrap();
+    let root = Group::at_root(engine, published).add(&[ben]).unwrap();
     assert_eq!(
-        statement_suite::describe_store(dir.path()),
-        "\
-merkle/heard 2
-merkle/leaves/known 2
-merkle/leaves/leaf 4
-merkle/leaves/leaves 1
-merkle/leaves/node 20
-b7bd9ae41ed3d8f3684619f36b63a0ffa0895af10b6f1e446b3c150e0c397e42"
+        root,
+        Group::new(MemoryEngine::new()).add(&[ann, ben]).unwrap()
     );
+}
+
+#[test]
+fn repeated_leaves_and_values_do_not_count_as_members() {
+    let mut group = Group::new(MemoryEngine::new());
+    for _ in 0..2 {
+        group.add(&[7, 8, 7, 0].map(Fr::from)).unwrap();
+        group.add_values(&[1, 2, 3].map(Fr::from)).unwrap();
+    }
+    assert_eq!((group.members().unwrap(), group.leaves().unwrap()), (2, 5));
 }
 
 #[test]

@@ -27,8 +27,8 @@ mod public_membership {
 
     statement_suite::statement_tests! {
         PublicMembership,
-        constraints: 5_047,
-        digest: "ece6cc855d7595bce8ad3c7df31598b0bfffa7a3026e8a99154bffaf21ad63a3",
+        constraints: 5_071,
+        digest: "890c819c0228447923b3276109cbb0d5ddf98659e0e1d41b4d1afcbe7aad70ae",
         computed: ["root"]
     }
 }
@@ -72,6 +72,24 @@ fn knowing_the_leaves_is_not_enough_to_prove_membership() {
     }
 }
 
+/// Members and public values share a tree (bug Z20 in docs/security.md).
+#[test]
+fn public_value_is_not_the_secret_of_a_member() {
+    let (value, path) = suite::sample::<PublicMembership>(1);
+    let public = Public {
+        root: value.root,
+        nullifier: nullifier::scoped(value.leaf, Fr::from(1)),
+        scope: Fr::from(1),
+        signal: value.signal,
+    };
+    let private = Private {
+        secret: value.leaf,
+        position: path.position,
+        path: path.path,
+    };
+    assert!(!suite::is_accepted::<Membership>(&(public, private)));
+}
+
 /// A message cannot be sent again on another subject (scope), because a member has another nullifier for each subject (bug Z6 in
 /// docs/security.md).
 #[test]
@@ -94,7 +112,7 @@ fn inner_nodes_and_empty_leaves_are_not_members() {
     let values: Vec<Fr> = (1..=4).map(Fr::from).collect();
     let leaves: Vec<Fr> = values
         .iter()
-        .map(|v| merkle_proof::statement::leaf_of(*v))
+        .map(|v| merkle_proof::statement::leaf_of_value(*v))
         .collect();
     let mut tree = Tree::new(TREE);
     tree.append(&leaves).unwrap();

@@ -3,8 +3,11 @@
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
+use gadgets::merkle::Tree;
+use mixer::statement::TREE;
 use mixer::{ExtData, Mixer, MixerError, Note, Withdraw};
 use proof::statement::Statement;
+use statement_suite::LimitedEngine;
 use storage::MemoryEngine;
 use storage::kvs::{LogEngine, Options};
 
@@ -24,59 +27,65 @@ fn note(seed: u64) -> Note {
     Note::random(1, CONTRACT, &mut StdRng::seed_from_u64(seed))
 }
 
+/// Returns the contract's events for deposits of the notes with these seeds.
+fn deposits(seeds: &[u64]) -> Vec<(Fr, Fr)> {
+    let mut tree = Tree::new(TREE);
+    let deposit = |seed: &u64| {
+        let commitment = note(*seed).commitment();
+        tree.append(&[commitment]).unwrap();
+        (commitment, tree.root())
+    };
+    seeds.iter().map(deposit).collect()
+}
+
 #[test]
 fn note_parsed_from_text_can_be_withdrawn_after_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let open = || Mixer::new(LogEngine::open(dir.path(), Options::small()).unwrap());
-    let text = note(1).to_text();
-    let root = {
-        let mut mixer = open();
-        mixer
-            .deposited(0, &[note(2).commitment(), note(1).commitment()])
-            .unwrap();
-        mixer.deposited(2, &[note(3).commitment()]).unwrap()
-    };
+    let events = deposits(&[2, 1, 3]);
+    open().follow(&events[..2]).unwrap();
     let mut mixer = open();
-    let note: Note = text.parse().unwrap();
+    mixer.follow(&events).unwrap();
+    let note: Note = note(1).to_text().parse().unwrap();
     let (public, private) = mixer.withdrawal(&note, &call()).unwrap();
-    assert_eq!((public.root, private.position), (root, 1));
+    assert_eq!((public.root, private.position), (events[2].1, 1));
     assert_eq!(Withdraw::check(&public, &private), Ok(()));
-    assert_eq!(mixer.root().unwrap(), root);
-    mixer.withdrawn(0, &[public.nullifier_hash]).unwrap();
-    let again = mixer.withdrawal(&note, &call());
-    assert!(matches!(again, Err(MixerError::Spent)), "{again:?}");
     drop(mixer);
     // The format of the stored data must not change, because new versions must read existing directories.
     assert_eq!(
         statement_suite::describe_store(dir.path()),
         "\
 mixer/deposits/known 2
-mixer/deposits/leaf 3
 mixer/deposits/leaves 1
 mixer/deposits/node 13
-mixer/spent 1
-mixer/withdrawals 1
-931b187ce270216063b2eb661ce2ec42388ce1c990ff7c16eadb3e9174427edd"
+a0151cfe4471f079d9c8517b8704c24e723b3935f23f38112e070c97353f146c"
     );
 }
 
+/// The operator of a cluster sees all requests (bug Z21 in docs/security.md).
 #[test]
-fn deposit_and_withdrawal_events_out_of_order_are_refused() {
-    let mut mixer = Mixer::new(MemoryEngine::new());
-    mixer.deposited(0, &[Fr::from(1)]).unwrap();
-    let check_error = |error: MixerError, event: &str, found: u64| {
-        let error = error.to_string();
-        let expected = format!("expected {event} 1 next, but got {event} {found}:");
-        assert!(error.starts_with(&expected), "{error}");
-    };
-    for found in [0, 2] {
-        let error = mixer.deposited(found, &[Fr::from(2)]).unwrap_err();
-        check_error(error, "deposit", found);
+fn store_gets_the_same_requests_for_every_note() {
+    let engine = LimitedEngine::new(usize::MAX);
+    let mut mixer = Mixer::new(engine.clone());
+    mixer.follow(&deposits(&[1, 2, 3, 4, 5, 6])).unwrap();
+    drop(engine.take_reads());
+    let [first, last] = [1, 6].map(|seed| {
+        mixer.withdrawal(&note(seed), &call()).unwrap();
+        engine.take_reads()
+    });
+    assert_eq!(first, last);
+}
+
+#[test]
+fn new_deposit_needs_one_write_and_known_deposits_need_none() {
+    let engine = LimitedEngine::new(0);
+    let mut mixer = Mixer::new(engine.clone());
+    let events = deposits(&[1, 2, 3]);
+    for count in 1..=3 {
+        engine.allow(1);
+        mixer.follow(&events[..count]).unwrap();
+        mixer.follow(&events[..count]).unwrap();
     }
-    assert_eq!(mixer.deposits().unwrap(), 1);
-    mixer.withdrawn(0, &[Fr::from(3)]).unwrap();
-    let error = mixer.withdrawn(0, &[Fr::from(4)]).unwrap_err();
-    check_error(error, "withdrawal", 0);
 }
 
 #[test]
@@ -87,7 +96,7 @@ fn note_of_another_mixer_or_without_deposit_is_refused() {
         matches!(error, MixerError::NotDeposited { known: 0 }),
         "{error}"
     );
-    mixer.deposited(0, &[note(1).commitment()]).unwrap();
+    mixer.follow(&deposits(&[1])).unwrap();
     let (mut other_chain, mut other_contract) = (call(), call());
     other_chain.chain_id = 2;
     other_contract.contract = [2; 20];
@@ -100,7 +109,7 @@ fn note_of_another_mixer_or_without_deposit_is_refused() {
 #[test]
 fn withdrawal_to_the_zero_address_is_refused() {
     let mut mixer = Mixer::new(MemoryEngine::new());
-    mixer.deposited(0, &[note(1).commitment()]).unwrap();
+    mixer.follow(&deposits(&[1])).unwrap();
     let (mut to_nobody, mut by_nobody) = (call(), call());
     to_nobody.recipient = [0; 20];
     by_nobody.fee = 1;

@@ -51,9 +51,9 @@ fn scene() -> Scene {
     let mut wallet = Mixer::new(MemoryEngine::new());
     for note in &notes {
         deposit(&mut chain, contract, note);
-        let event = chain.events_of::<Deposited>(contract).last().unwrap();
-        let root = wallet.deposited(event.index.to::<u64>(), &[number(event.commitment)]);
-        assert_eq!(word(root.unwrap()), event.root);
+        let events = chain.events_of::<Deposited>(contract);
+        let events = events.map(|event| (number(event.commitment), number(event.root)));
+        wallet.follow(&events.collect::<Vec<_>>()).unwrap();
     }
     Scene {
         chain,

@@ -6,10 +6,9 @@ use alloy_primitives::{Address, B256, U256};
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use gadgets::context::abi_encode_address;
-use password_verifier::{Challenge, Cost, KeyFile, Login, Secrets, user_word};
+use password_verifier::{Action, Challenge, Cost, Intent, KeyFile, Login, Secrets, user_word};
 use smart_contracts::abi::Registry::{
-    Expired, LoggedIn, UnknownUser, changeActionCall, changeCall, loginCall, registerCall,
-    usersCall,
+    Expired, LoggedIn, UnknownUser, changeCall, loginCall, registerCall, usersCall,
 };
 use smart_contracts::chain::{Block, Chain, assert_reverts};
 use smart_contracts::contracts;
@@ -54,23 +53,30 @@ fn scene() -> Scene {
 }
 
 impl Scene {
-    /// Returns Ann's challenge for an action that Alice's account will send.
-    fn challenge(&self, nonce: u64, action: B256) -> Challenge {
-        Challenge {
+    /// Returns Ann's proof for an action that Alice's account will send.
+    fn prove(&self, nonce: u64, action: Action) -> [U256; 8] {
+        let challenge = Challenge {
             chain_id: CHAIN_ID,
             contract: self.contract.into_array(),
             user: user_word("mail", "ann"),
             nonce,
             expiry_s: EXPIRY_S,
-            action: action.0,
+            action,
             session: abi_encode_address(ALICE.into_array()),
-        }
+        };
+        let intent = Intent {
+            chain_id: CHAIN_ID,
+            contract: challenge.contract,
+            action,
+            session: challenge.session,
+        };
+        let (public, private) = ANN.login(&intent, &challenge).unwrap();
+        FIXTURE.prove(&public, &private)
     }
 
     fn login(&self, nonce: u64) -> loginCall {
-        let (public, private) = ANN.login(&self.challenge(nonce, ACTION));
         loginCall {
-            proof: FIXTURE.prove(&public, &private),
+            proof: self.prove(nonce, Action::Login(ACTION.0)),
             user: user_word("mail", "ann").into(),
             action: ACTION,
             expiry: U256::from(EXPIRY_S),
@@ -162,12 +168,10 @@ fn login_with_any_changed_argument_is_refused() {
 #[test]
 fn password_change_needs_a_proof_for_the_new_commitment() {
     let mut scene = scene();
-    let commitment = word(secrets("ann, later").commitment());
-    let asked = changeActionCall { commitment };
-    let action = scene.chain.view(ALICE, scene.contract, &asked).unwrap();
-    let (public, private) = ANN.login(&scene.challenge(0, action));
+    let new = secrets("ann, later").commitment();
+    let commitment = word(new);
     let change = changeCall {
-        proof: FIXTURE.prove(&public, &private),
+        proof: scene.prove(0, Action::Change(new)),
         user: user_word("mail", "ann").into(),
         commitment,
         expiry: U256::from(EXPIRY_S),

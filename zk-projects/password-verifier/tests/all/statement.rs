@@ -1,7 +1,7 @@
 //! Tests of the inputs that the statement accepts or refuses.
 
 use ark_bn254::Fr;
-use password_verifier::{Challenge, Login, Private, user_word};
+use password_verifier::{Action, Challenge, Login, Private, user_word};
 use proof::statement::Statement;
 use statement_suite as suite;
 
@@ -31,16 +31,17 @@ fn login_challenge_hash_depends_on_every_part_of_the_challenge() {
         user: user_word("mail", "ann"),
         nonce: 2,
         expiry_s: 3,
-        action: [4; 32],
+        action: Action::Login([0; 32]),
         session: [5; 32],
     };
-    let changes: [fn(&mut Challenge); 7] = [
+    let changes: [fn(&mut Challenge); 8] = [
         |challenge| challenge.chain_id = 9,
         |challenge| challenge.contract = [9; 20],
         |challenge| challenge.user = user_word("mail", "ben"),
         |challenge| challenge.nonce = 9,
         |challenge| challenge.expiry_s = 9,
-        |challenge| challenge.action = [9; 32],
+        |challenge| challenge.action = Action::Login([9; 32]),
+        |challenge| challenge.action = Action::Change(Fr::from(0)),
         |challenge| challenge.session = [9; 32],
     ];
     for change in changes {

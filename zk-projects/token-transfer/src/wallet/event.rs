@@ -3,11 +3,13 @@
 use ark_bn254::Fr;
 use zk_store::{number_bytes, read_number};
 
+use crate::note::{CIPHERTEXT_BYTES, Note};
+
 /// The public data of a transfer, from the contract's events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Index of the transfer's pair of commitments in the tree.
-    pub pair: u64,
+    /// Number of the contract's earlier transfers.
+    pub index: u64,
     /// The commitments to the two new notes.
     pub commitments: [Fr; 2],
     /// The new notes, encrypted. The contract does not check them.
@@ -21,8 +23,15 @@ pub struct Event {
 }
 
 impl Event {
+    /// Returns whether the transfer adds a leaf to the tree. It does, unless both new notes are [`Note::EMPTY`].
+    #[must_use]
+    pub fn adds_leaf(&self) -> bool {
+        let [first, second] = self.commitments;
+        first != second || first != Note::EMPTY.commitment()
+    }
+
     /// Returns the event in its stored form: commitments and nullifiers (32 bytes each), amounts (16 bytes each), and the ciphertexts, each
-    /// after its length (4 bytes).
+    /// after its length (4 bytes). A ciphertext that is too long to be a note is stored as empty, so that a sender cannot fill all wallets.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for number in self.commitments.iter().chain(&self.nullifiers) {
@@ -31,14 +40,18 @@ impl Event {
         bytes.extend(self.amount_in.to_be_bytes());
         bytes.extend(self.amount_out.to_be_bytes());
         for ciphertext in &self.ciphertexts {
-            let length = u32::try_from(ciphertext.len()).expect("an event is below 4 GiB");
+            let ciphertext = match ciphertext.len() > CIPHERTEXT_BYTES {
+                true => &[],
+                false => &ciphertext[..],
+            };
+            let length = u32::try_from(ciphertext.len()).expect("the ciphertext is short");
             bytes.extend(length.to_be_bytes());
             bytes.extend(ciphertext);
         }
         bytes
     }
 
-    pub(super) fn from_bytes(pair: u64, bytes: &[u8]) -> Option<Self> {
+    pub(super) fn from_bytes(index: u64, bytes: &[u8]) -> Option<Self> {
         let mut rest = bytes;
         let mut number = || {
             let (number, after) = rest.split_first_chunk::<32>()?;
@@ -61,7 +74,7 @@ impl Event {
         };
         let ciphertexts = [ciphertext()?, ciphertext()?];
         rest.is_empty().then_some(Self {
-            pair,
+            index,
             commitments: [c0, c1],
             ciphertexts,
             nullifiers: [n0, n1],
@@ -78,7 +91,7 @@ mod tests {
     #[test]
     fn event_is_decoded_only_from_its_exact_encoding() {
         let event = Event {
-            pair: 5,
+            index: 5,
             commitments: [1, 2].map(Fr::from),
             ciphertexts: [vec![3; 96], Vec::new()],
             nullifiers: [-Fr::from(1), Fr::from(4)],
@@ -86,6 +99,9 @@ mod tests {
             amount_out: 6,
         };
         let bytes = event.to_bytes();
+        let mut long = event.clone();
+        long.ciphertexts[1] = vec![0; 1 << 20];
+        assert_eq!(long.to_bytes(), bytes, "a long ciphertext is not stored");
         assert_eq!(Event::from_bytes(5, &bytes), Some(event));
         for length in 0..bytes.len() {
             assert_eq!(

@@ -3,7 +3,8 @@
 //! # What it is
 //!
 //! [`Wallet::scan`] reads the contract's events in order, adds them to the tree, tries to decrypt each new note, and marks notes as spent
-//! whose nullifiers appear. [`Wallet::prepare`] chooses notes and computes what is proved and sent.
+//! whose nullifiers appear. [`Wallet::follow`] also undoes events that the chain has dropped, and compares the tree with the contract's root.
+//! [`Wallet::prepare`] chooses notes and computes what is proved and sent.
 //!
 //! # What it guarantees
 //!
@@ -20,11 +21,11 @@
 //!
 //! ```text
 //! token/pairs/...              the tree
-//! token/event/PAIR             the event that inserted the pair, for rescans
+//! token/event/INDEX            the event of a transfer, for rescans
 //! wallet/note/POSITION         value, blinding, other commitment of the pair
 //! wallet/nullifier/NUMBER      position of the note whose nullifier it is
 //! wallet/spent/POSITION        (empty) the note is spent
-//! wallet/history/PAIR          received, spent, amount in, amount out, of an event with a note of this wallet
+//! wallet/history/INDEX         received, spent, amount in, amount out, of an event with a note of this wallet
 //! wallet/owner                 public key of the notes' owner
 //! wallet/rescan                (empty) a rescan began and did not end
 //! ```
@@ -37,7 +38,7 @@ use gadgets::merkle::MerkleError;
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
 use storage::{Batch, Direction, Engine, KeyRange};
-use zk_store::{StoreError, TreeStore, number_bytes, read_number};
+use zk_store::{StoreError, Transaction, TreeStore, number_bytes, read_number};
 
 pub use event::Event;
 pub use order::{PreparedTransfer, TransferRequest};
@@ -46,9 +47,11 @@ use crate::keys::Keys;
 use crate::note::{Note, UnsafeAddress, decrypt_note};
 use crate::statement::TREE;
 
+const EVENTS: &[u8] = b"token/event/";
 const RESCAN: &[u8] = b"wallet/rescan";
 
-const PAIRS: TreeStore<3> = TreeStore::new("token/pairs", TREE);
+const TREE_NAME: &str = "token/pairs";
+const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
 
 /// An error from [`Wallet`].
 #[derive(Debug, thiserror::Error)]
@@ -58,7 +61,7 @@ pub enum WalletError {
     Store(#[from] StoreError),
     /// An event was given out of order.
     #[error(
-        "expected the event with note pair {expected} next, but got note pair {found}: read the contract's events again, beginning with note pair {expected}"
+        "expected transfer {expected} next, but got transfer {found}: read the contract's events again, beginning with transfer {expected}"
     )]
     OutOfOrder {
         /// Index of the next event.
@@ -69,6 +72,19 @@ pub enum WalletError {
     /// The directory belongs to a wallet with other keys.
     #[error("the directory belongs to a wallet with other keys")]
     ForeignKeys,
+    /// The request or the recipient's address is for another pool than the wallet's keys.
+    #[error(
+        "the address is for another chain or contract, so its owner would never find the tokens: ask for the address in this pool"
+    )]
+    ForeignPool,
+    /// The pool is full, or the request asks for no new notes, and the amount is not the value of a note.
+    #[error(
+        "without room for new notes, the pool can only pay out whole notes: withdraw exactly the value of one note, one of {values:?}"
+    )]
+    NotAWholeNote {
+        /// The values of the wallet's notes.
+        values: Vec<u128>,
+    },
     /// The balance is too small.
     #[error("the balance is too small: the transfer needs {needed}, the wallet has {balance}")]
     Insufficient {
@@ -126,8 +142,8 @@ pub struct OwnNote {
 /// A transfer in the wallet's history. Amounts are in the token's smallest unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
-    /// Index of the transfer's pair of commitments in the tree.
-    pub pair: u64,
+    /// Number of the contract's earlier transfers.
+    pub index: u64,
     /// Sum of the new notes that belong to the owner.
     pub received: u128,
     /// Sum of the owner's notes that were spent.
@@ -177,7 +193,14 @@ impl<E: Engine> Wallet<E> {
     ///
     /// If the store fails.
     pub fn scanned(&self) -> Result<u64, WalletError> {
-        Ok(PAIRS.leaves(&self.engine)?)
+        let mut keys = self
+            .engine
+            .scan_keys(&KeyRange::prefix(EVENTS), Direction::Reverse);
+        let Some(key) = keys.next().transpose()? else {
+            return Ok(0);
+        };
+        let last = key[EVENTS.len()..].try_into().map(u64::from_be_bytes);
+        Ok(last.map_err(|_| StoreError::damaged(&key))? + 1)
     }
 
     /// Returns the tree's root after all scanned events.
@@ -196,17 +219,55 @@ impl<E: Engine> Wallet<E> {
     /// [`WalletError::OutOfOrder`], or [`WalletError::Store`] if the store fails.
     pub fn scan(&mut self, event: &Event) -> Result<(), WalletError> {
         let expected = self.scanned()?;
-        if event.pair != expected {
+        if event.index != expected {
             return Err(WalletError::OutOfOrder {
                 expected,
-                found: event.pair,
+                found: event.index,
             });
         }
-        let mut batch = Batch::new();
-        PAIRS.append(&self.engine, &[hash(&event.commitments)], &mut batch)?;
-        batch.put(event_key(event.pair), event.to_bytes());
-        self.apply_event(event, &mut batch)?;
-        Ok(self.engine.write(&batch)?)
+        let mut transaction = Transaction::new(&self.engine);
+        let leaf = PAIRS.leaves(&transaction)?;
+        if event.adds_leaf() {
+            PAIRS.append(&mut transaction, &[hash(&event.commitments)])?;
+        }
+        transaction.put(event_key(event.index), event.to_bytes());
+        self.apply_event(event, leaf, &mut transaction)?;
+        Ok(transaction.commit()?)
+    }
+
+    /// Updates the wallet. `events` are all transfers of the contract in order, and `root` is the contract's latest root. Undoes stored
+    /// events that differ from `events`, as after a reorganisation of the chain, and applies the new ones.
+    ///
+    /// # Errors
+    ///
+    /// If the events do not lead to `root`, or the store fails.
+    pub fn follow(&mut self, events: &[Event], root: Fr) -> Result<(), WalletError> {
+        let mut same = 0;
+        let stored = self
+            .engine
+            .scan(&KeyRange::prefix(EVENTS), Direction::Forward);
+        for (entry, event) in stored.zip(events) {
+            if entry?.1 != event.to_bytes() {
+                break;
+            }
+            same += 1;
+        }
+        let (kept, new) = events.split_at(same);
+        let dropped = same as u64..self.scanned()?;
+        if !dropped.is_empty() {
+            let mut transaction = Transaction::new(&self.engine);
+            let leaves = kept.iter().filter(|event| event.adds_leaf()).count();
+            PAIRS.truncate(&mut transaction, leaves as u64)?;
+            dropped.for_each(|index| transaction.delete(event_key(index)));
+            transaction.put(RESCAN, Vec::new());
+            transaction.commit()?;
+            self.rescan()?;
+        }
+        new.iter().try_for_each(|event| self.scan(event))?;
+        match self.root()? == root {
+            true => Ok(()),
+            false => Err(StoreError::WrongRoot { tree: TREE_NAME }.into()),
+        }
     }
 
     /// Deletes the list of notes and builds it again from the stored events. If an event cannot be read, nothing is deleted. If the store
@@ -218,8 +279,8 @@ impl<E: Engine> Wallet<E> {
     pub fn rescan(&mut self) -> Result<(), WalletError> {
         let events = self.scanned()?;
         // Check that all events can be read, before anything is deleted. Do not keep the events in memory: there may be a million.
-        for pair in 0..events {
-            self.event(pair)?;
+        for index in 0..events {
+            self.event(index)?;
         }
         let mut batch = Batch::new();
         for kind in ["note", "nullifier", "spent", "history"] {
@@ -227,10 +288,13 @@ impl<E: Engine> Wallet<E> {
         }
         batch.put(RESCAN, Vec::new());
         self.engine.write(&batch)?;
-        for pair in 0..events {
-            let mut batch = Batch::new();
-            self.apply_event(&self.event(pair)?, &mut batch)?;
-            self.engine.write(&batch)?;
+        let mut leaf = 0;
+        for index in 0..events {
+            let event = self.event(index)?;
+            let mut transaction = Transaction::new(&self.engine);
+            self.apply_event(&event, leaf, &mut transaction)?;
+            transaction.commit()?;
+            leaf += u64::from(event.adds_leaf());
         }
         let mut batch = Batch::new();
         batch.delete(RESCAN);
@@ -238,21 +302,26 @@ impl<E: Engine> Wallet<E> {
     }
 
     /// Reads a stored event.
-    fn event(&self, pair: u64) -> Result<Event, WalletError> {
-        let key = event_key(pair);
+    fn event(&self, index: u64) -> Result<Event, WalletError> {
+        let key = event_key(index);
         let missing = MerkleError::Missing {
             level: 0,
-            position: pair,
+            position: index,
         };
         let bytes = self.engine.get(&key)?.ok_or(StoreError::Tree(missing))?;
-        let event = Event::from_bytes(pair, &bytes).ok_or_else(|| StoreError::damaged(&key))?;
+        let event = Event::from_bytes(index, &bytes).ok_or_else(|| StoreError::damaged(&key))?;
         Ok(event)
     }
 
-    /// Adds to `batch` the notes that the event creates, marks spent notes, and adds the transfer to the history.
-    fn apply_event(&self, event: &Event, batch: &mut Batch) -> Result<(), WalletError> {
+    /// Stores the notes that the event creates in the leaf `leaf`, marks spent notes, and adds the transfer to the history.
+    fn apply_event(
+        &self,
+        event: &Event,
+        leaf: u64,
+        transaction: &mut Transaction<'_>,
+    ) -> Result<(), WalletError> {
         let mut entry = Entry {
-            pair: event.pair,
+            index: event.index,
             received: 0,
             spent: 0,
             amount_in: event.amount_in,
@@ -268,7 +337,7 @@ impl<E: Engine> Wallet<E> {
                 .note(&position)?
                 .ok_or_else(|| StoreError::damaged(&key))?;
             entry.spent = entry.spent.saturating_add(note.note.value);
-            batch.put(spent_key(note.position), Vec::new());
+            transaction.put(spent_key(note.position), Vec::new());
             concerns_us = true;
         }
         for side in 0..2 {
@@ -276,7 +345,7 @@ impl<E: Engine> Wallet<E> {
             let Some(note) = decrypt_note(&self.keys, commitment, &event.ciphertexts[side]) else {
                 continue;
             };
-            let position = 2 * event.pair + side as u64;
+            let position = 2 * leaf + side as u64;
             entry.received = entry.received.saturating_add(note.value);
             concerns_us |= note.value > 0;
             let nullifier = nullifier::of_note(self.keys.secret_key(), commitment, position);
@@ -285,11 +354,11 @@ impl<E: Engine> Wallet<E> {
                 other: event.commitments[1 - side],
                 note,
             };
-            batch.put(note_key(&position.to_be_bytes()), own.to_bytes());
-            batch.put(nullifier_key(nullifier), position.to_be_bytes().to_vec());
+            transaction.put(note_key(&position.to_be_bytes()), own.to_bytes());
+            transaction.put(nullifier_key(nullifier), position.to_be_bytes().to_vec());
         }
         if concerns_us {
-            batch.put(history_key(event.pair), entry.to_bytes());
+            transaction.put(history_key(event.index), entry.to_bytes());
         }
         Ok(())
     }
@@ -356,8 +425,8 @@ impl<E: Engine> Wallet<E> {
     }
 }
 
-fn event_key(pair: u64) -> Vec<u8> {
-    [b"token/event/", &pair.to_be_bytes()[..]].concat()
+fn event_key(index: u64) -> Vec<u8> {
+    [EVENTS, &index.to_be_bytes()[..]].concat()
 }
 
 fn note_key(position: &[u8]) -> Vec<u8> {
@@ -372,8 +441,8 @@ fn spent_key(position: u64) -> Vec<u8> {
     [b"wallet/spent/", &position.to_be_bytes()[..]].concat()
 }
 
-fn history_key(pair: u64) -> Vec<u8> {
-    [b"wallet/history/", &pair.to_be_bytes()[..]].concat()
+fn history_key(index: u64) -> Vec<u8> {
+    [b"wallet/history/", &index.to_be_bytes()[..]].concat()
 }
 
 impl OwnNote {
@@ -407,13 +476,13 @@ impl Entry {
         amounts.map(u128::to_be_bytes).concat()
     }
 
-    fn from_bytes(pair: &[u8], bytes: &[u8]) -> Option<Self> {
+    fn from_bytes(index: &[u8], bytes: &[u8]) -> Option<Self> {
         let (amounts, []) = bytes.as_chunks::<16>() else {
             return None;
         };
         let [received, spent, amount_in, amount_out] = amounts.try_into().ok()?;
         Some(Self {
-            pair: u64::from_be_bytes(pair.try_into().ok()?),
+            index: u64::from_be_bytes(index.try_into().ok()?),
             received: u128::from_be_bytes(received),
             spent: u128::from_be_bytes(spent),
             amount_in: u128::from_be_bytes(amount_in),

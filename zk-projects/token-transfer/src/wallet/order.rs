@@ -7,7 +7,7 @@ use gadgets::merkle::Path;
 use storage::Engine;
 
 use super::{Event, OwnNote, PAIRS, Wallet, WalletError};
-use crate::keys::Address;
+use crate::keys::{Address, Pool};
 use crate::note::{Note, amount, encrypt_note};
 use crate::statement::{ExtData, Input, Private, Public, TREE};
 
@@ -33,6 +33,8 @@ pub struct TransferRequest {
     pub relayer: [u8; 20],
     /// Amount that the relayer gets, in the token's smallest unit.
     pub fee: u128,
+    /// True if the transfer must create no notes: it then withdraws exactly one whole note. The wallet always does this if the pool is full.
+    pub whole_note: bool,
 }
 
 /// The inputs of a proof, and the data that is sent with it.
@@ -60,7 +62,11 @@ impl<E: Engine> Wallet<E> {
         order: &TransferRequest,
         random: &mut R,
     ) -> Result<PreparedTransfer, WalletError> {
+        self.check_pool(order)?;
         check_payees(order)?;
+        if order.whole_note || PAIRS.leaves(&self.engine)? == TREE.capacity() {
+            return self.prepare_whole_note(order, random);
+        }
         let paid = order.pay.map_or(0, |(_, value)| value);
         let needed = paid
             .checked_add(order.amount_out)
@@ -93,6 +99,46 @@ impl<E: Engine> Wallet<E> {
         self.prepared(order, private, ciphertexts)
     }
 
+    fn check_pool(&self, order: &TransferRequest) -> Result<(), WalletError> {
+        let pool = Pool {
+            chain_id: order.chain_id,
+            contract: order.contract,
+        };
+        let mut addresses = order
+            .pay
+            .iter()
+            .map(|(to, _)| *to)
+            .chain([self.keys.address()]);
+        match addresses.all(|address| address.pool == pool) {
+            true => Ok(()),
+            false => Err(WalletError::ForeignPool),
+        }
+    }
+
+    /// Prepares a withdrawal without change, which needs no room in the tree.
+    fn prepare_whole_note<R: RngCore + CryptoRng>(
+        &self,
+        order: &TransferRequest,
+        random: &mut R,
+    ) -> Result<PreparedTransfer, WalletError> {
+        let notes = self.notes()?;
+        let is_withdrawal = order.pay.is_none() && order.amount_in == 0;
+        let found = notes
+            .iter()
+            .find(|own| is_withdrawal && own.note.value == order.amount_out);
+        let chosen = found.ok_or_else(|| WalletError::NotAWholeNote {
+            values: notes.iter().map(|own| own.note.value).collect(),
+        })?;
+        let private = Private {
+            secret_key: self.keys.secret_key(),
+            inputs: self.inputs(std::slice::from_ref(chosen), random)?,
+            outputs: [Note::EMPTY.output(), Note::EMPTY.output()],
+            amount_in: Fr::ZERO,
+            amount_out: amount(order.amount_out),
+        };
+        self.prepared(order, private, [Vec::new(), Vec::new()])
+    }
+
     fn prepared(
         &self,
         order: &TransferRequest,
@@ -109,7 +155,7 @@ impl<E: Engine> Wallet<E> {
             ciphertexts,
         };
         let event = Event {
-            pair: self.scanned()?,
+            index: self.scanned()?,
             commitments: private.commitments(),
             ciphertexts: call.ciphertexts.clone(),
             nullifiers: private.nullifiers(),

@@ -3,12 +3,13 @@
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, Bytes, U256};
+use alloy_sol_types::SolCall;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use smart_contracts::abi::DemoToken::{approveCall, balanceOfCall, mintCall};
 use smart_contracts::abi::ShieldedToken::{
-    AlreadySpent, Made, Moved, Spent, Transaction, TransferFailed, UnknownRoot, isSpentCall,
-    transactCall,
+    AlreadySpent, Made, Moved, Spent, Transaction, TransferFailed, UnknownRoot, depositCall,
+    isSpentCall, transactCall,
 };
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
@@ -17,7 +18,7 @@ use statement_suite::contract::{
     ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected,
 };
 use storage::MemoryEngine;
-use token_transfer::{JoinSplit, Keys, PreparedTransfer, TransferRequest, Wallet};
+use token_transfer::{JoinSplit, Keys, Pool, PreparedTransfer, TransferRequest, Wallet};
 
 static FIXTURE: LazyLock<ContractFixture<JoinSplit>> = LazyLock::new(ContractFixture::create);
 
@@ -42,7 +43,12 @@ fn scene() -> Scene {
     let spender = contract;
     let approve = approveCall { spender, amount };
     chain.call(ALICE, token, U256::ZERO, &approve).unwrap();
-    let wallet = |seed| Wallet::open(MemoryEngine::new(), Keys::from_seed(&[seed; 32])).unwrap();
+    let pool = Pool {
+        chain_id: CHAIN_ID,
+        contract: contract.into_array(),
+    };
+    let wallet =
+        |seed| Wallet::open(MemoryEngine::new(), Keys::from_seed(&[seed; 32], pool)).unwrap();
     Scene {
         chain,
         contract,
@@ -81,7 +87,7 @@ impl Scene {
         }
     }
 
-    fn send(&mut self, from: Address, call: &transactCall) -> Result<(), CallError> {
+    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<(), CallError> {
         let sent = self.chain.call(from, self.contract, U256::ZERO, call);
         sent.map(drop)
     }
@@ -90,7 +96,7 @@ impl Scene {
     fn follow(&mut self, prepared: &PreparedTransfer) {
         let event = &prepared.event;
         let made = self.chain.events_of::<Made>(self.contract).last().unwrap();
-        assert_eq!(made.index, U256::from(event.pair));
+        assert_eq!(made.index, U256::from(event.index));
         assert_eq!(made.commitments, event.commitments.map(word));
         assert_eq!(made.ciphertexts, event.ciphertexts.clone().map(Bytes::from));
         let moved = self.chain.events_of::<Moved>(self.contract).last().unwrap();
@@ -116,7 +122,8 @@ impl Scene {
             ..self.order()
         };
         let prepared = self.ann.prepare(&order, &mut self.random).unwrap();
-        let call = transact_call(&prepared);
+        let transactCall { proof, t } = transact_call(&prepared);
+        let call = depositCall { proof, t };
         // The contract takes the tokens from the sender of the transaction, and Bob has no tokens.
         assert_reverts(self.send(BOB, &call), &TransferFailed);
         // Send the transaction to another shielded pool of the same token. Both pools are empty, so they have the same root.
@@ -168,6 +175,27 @@ fn tokens_are_deposited_transferred_and_withdrawn_on_chain() {
 }
 
 #[test]
+fn whole_note_is_withdrawn_from_a_full_pool() {
+    let mut scene = scene();
+    scene.deposit();
+    scene
+        .chain
+        .set_storage(scene.contract, U256::ZERO, U256::from(1 << 20));
+    let leave = TransferRequest {
+        amount_out: 1000,
+        recipient: BOB.into_array(),
+        whole_note: true,
+        ..scene.order()
+    };
+    let left = scene.ann.prepare(&leave, &mut scene.random).unwrap();
+    scene.send(BOB, &transact_call(&left)).unwrap();
+    assert_eq!(scene.tokens(BOB), U256::from(1000));
+    scene.ann.scan(&left.event).unwrap();
+    assert_eq!(scene.ann.balance().unwrap(), 0);
+    assert_eq!(scene.ann.root().unwrap(), left.public.root);
+}
+
+#[test]
 fn transfer_with_any_changed_argument_is_refused() {
     let mut scene = scene();
     scene.deposit();
@@ -182,7 +210,7 @@ fn transfer_with_any_changed_argument_is_refused() {
     let call = transact_call(&prepared);
     let empty = word(token_transfer::statement::TREE.empty_subtree_roots()[10]);
     type Change<'a> = &'a dyn Fn(&mut Transaction);
-    let changes: [(&str, Change<'_>); 14] = [
+    let changes: [(&str, Change<'_>); 13] = [
         ("root: that of no notes", &|t| t.root = empty),
         ("pair: a commitment", &|t| t.commitments[0] += U256::ONE),
         ("pair: the other one", &|t| t.commitments[1] += U256::ONE),
@@ -190,7 +218,6 @@ fn transfer_with_any_changed_argument_is_refused() {
         ("spend: a nullifier", &|t| t.nullifiers[0] += U256::ONE),
         ("spend: the other one", &|t| t.nullifiers[1] += U256::ONE),
         ("spend: their order", &|t| t.nullifiers.swap(0, 1)),
-        ("spend: amount in", &|t| t.amountIn += U256::ONE),
         ("spend: amount out", &|t| t.amountOut += U256::ONE),
         ("context: recipient", &|t| t.recipient = ALICE),
         ("context: relayer", &|t| t.relayer = ALICE),
@@ -207,6 +234,12 @@ fn transfer_with_any_changed_argument_is_refused() {
         change(&mut changed.t);
         assert!(is_rejected(scene.send(RELAYER, &changed)), "{what}");
     }
+    let transactCall { proof, mut t } = call.clone();
+    t.amountIn += U256::ONE;
+    assert!(
+        is_rejected(scene.send(RELAYER, &depositCall { proof, t })),
+        "spend: amount in"
+    );
     for root in [call.t.root + U256::ONE, U256::ZERO] {
         let mut unknown = call.clone();
         unknown.t.root = root;

@@ -9,9 +9,14 @@ use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
 use token_transfer::note::{Note, encrypt_note};
 use token_transfer::{
-    Address, Event, JoinSplit, Keys, PreparedTransfer, TransferRequest, Wallet, WalletError,
+    Address, Event, JoinSplit, Keys, Pool, PreparedTransfer, TransferRequest, Wallet, WalletError,
 };
 use zk_store::StoreError;
+
+const POOL: Pool = Pool {
+    chain_id: 1,
+    contract: [1; 20],
+};
 
 fn order() -> TransferRequest {
     TransferRequest {
@@ -37,7 +42,7 @@ fn payment(to: Address, amount: u128) -> TransferRequest {
 }
 
 fn wallet(seed: u8) -> Wallet<MemoryEngine> {
-    Wallet::open(MemoryEngine::new(), Keys::from_seed(&[seed; 32])).unwrap()
+    Wallet::open(MemoryEngine::new(), Keys::from_seed(&[seed; 32], POOL)).unwrap()
 }
 
 /// Prepares a transfer, checks that it can be proved, and adds its event to both wallets.
@@ -63,14 +68,14 @@ fn check_histories<A: Engine, B: Engine>(ann: &Wallet<A>, ben: &Wallet<B>) {
         .history()
         .unwrap()
         .iter()
-        .map(|e| (e.pair, e.received, e.spent, e.amount_in))
+        .map(|e| (e.index, e.received, e.spent, e.amount_in))
         .collect();
     assert_eq!(entries, [(0, 100, 0, 100), (1, 70, 100, 0)]);
     let entries: Vec<_> = ben
         .history()
         .unwrap()
         .iter()
-        .map(|e| (e.pair, e.received, e.spent, e.amount_out))
+        .map(|e| (e.index, e.received, e.spent, e.amount_out))
         .collect();
     assert_eq!(entries, [(1, 30, 0, 0), (2, 5, 30, 25)]);
 }
@@ -80,7 +85,7 @@ fn wallets_deposit_transfer_and_withdraw() {
     let random = &mut StdRng::seed_from_u64(1);
     let dir = tempfile::tempdir().unwrap();
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
-    let mut ann = Wallet::open(engine, Keys::from_seed(&[1; 32])).unwrap();
+    let mut ann = Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap();
     let mut ben = wallet(2);
     execute(&mut ann, &mut ben, &deposit(100), random);
     assert_eq!((ann.balance().unwrap(), ben.balance().unwrap()), (100, 0));
@@ -106,7 +111,7 @@ fn wallets_deposit_transfer_and_withdraw() {
     // The wallet keeps its whole state on disk.
     drop(ann);
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
-    let mut ann = Wallet::open(engine, Keys::from_seed(&[1; 32])).unwrap();
+    let mut ann = Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap();
     assert_eq!((ann.balance().unwrap(), ann.scanned().unwrap()), (70, 3));
     let (notes, history) = (ann.notes().unwrap(), ann.history().unwrap());
     ann.rescan().unwrap();
@@ -116,7 +121,7 @@ fn wallets_deposit_transfer_and_withdraw() {
     );
     drop(ann);
     let engine = LogEngine::open(dir.path(), Options::small()).unwrap();
-    let error = Wallet::open(engine, Keys::from_seed(&[3; 32])).unwrap_err();
+    let error = Wallet::open(engine, Keys::from_seed(&[3; 32], POOL)).unwrap_err();
     assert!(matches!(error, WalletError::ForeignKeys), "{error}");
     // The format of the stored data must not change, because new versions must read existing directories.
     assert_eq!(
@@ -124,7 +129,6 @@ fn wallets_deposit_transfer_and_withdraw() {
         "\
 token/event 3
 token/pairs/known 3
-token/pairs/leaf 3
 token/pairs/leaves 1
 token/pairs/node 13
 wallet/history 2
@@ -132,8 +136,63 @@ wallet/note 3
 wallet/nullifier 3
 wallet/owner 1
 wallet/spent 1
-54724d0579ae9b7ceb8a4d0a2937933d1ca4ec2ca2e207909987ad6ca2362787"
+2b7e8a4e02604bcc110de61e0dfbf255dbe3fc0e90697570ae1e848de50aea84"
     );
+}
+
+#[test]
+fn wallet_undoes_transfers_that_the_chain_has_dropped() {
+    let random = &mut StdRng::seed_from_u64(7);
+    let (mut ann, mut ben) = (wallet(1), wallet(2));
+    let first = execute(&mut ann, &mut ben, &deposit(100), random).event;
+    let other = ben.prepare(&deposit(5), random).unwrap().event;
+    let pay = payment(ben.keys().address(), 30);
+    execute(&mut ann, &mut ben, &pay, random);
+    let (events, mut node) = ([first, other], wallet(3));
+    for event in &events {
+        node.scan(event).unwrap();
+    }
+    for (wallet, balance) in [(&mut ann, 100), (&mut ben, 5)] {
+        wallet.follow(&events, node.root().unwrap()).unwrap();
+        assert_eq!(wallet.balance().unwrap(), balance);
+    }
+    execute(&mut ann, &mut ben, &pay, random);
+    assert!(ann.follow(&events, Fr::from(1)).is_err(), "a wrong root");
+}
+
+/// With equal keys, a sender could create the same note in two pools, and recognise its nullifier (bug Z6 in docs/security.md).
+#[test]
+fn seed_has_other_keys_in_each_pool() {
+    let random = &mut StdRng::seed_from_u64(8);
+    let ann = wallet(1);
+    let (mut other_chain, mut other_contract) = (POOL, POOL);
+    other_chain.chain_id = 2;
+    other_contract.contract = [7; 20];
+    for pool in [other_chain, other_contract] {
+        let other = Keys::from_seed(&[1; 32], pool).address();
+        assert_ne!(other.owner, ann.keys().address().owner);
+        let outcome = ann.prepare(&payment(other, 0), random);
+        assert!(matches!(outcome, Err(WalletError::ForeignPool)));
+    }
+}
+
+#[test]
+fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
+    let random = &mut StdRng::seed_from_u64(10);
+    let engine = LimitedEngine::new(usize::MAX);
+    let ann = wallet_of_three(&engine);
+    engine
+        .put(b"token/pairs/leaves", &(1_u64 << 20).to_be_bytes())
+        .unwrap();
+    let part = TransferRequest {
+        amount_out: 6,
+        recipient: [3; 20],
+        ..order()
+    };
+    for order in [part, deposit(5)] {
+        let error = ann.prepare(&order, random).unwrap_err().to_string();
+        assert!(error.ends_with("one of [5, 7, 9]"), "{error}");
+    }
 }
 
 #[test]
@@ -209,7 +268,7 @@ fn wallet_ignores_notes_outside_the_tree() {
     let real = Note::random(1, to.owner, random);
     let claimed = Note::random(1_000, to.owner, random);
     let event = |first: Vec<u8>, second: Vec<u8>| Event {
-        pair: 0,
+        index: 0,
         commitments: [real.commitment(), Fr::from(7)],
         ciphertexts: [first, second],
         nullifiers: [Fr::from(8), Fr::from(9)],
@@ -221,7 +280,7 @@ fn wallet_ignores_notes_outside_the_tree() {
     assert_eq!(ann.balance().unwrap(), 0);
     assert_eq!(ann.history().unwrap(), []);
     let mut next = event(encrypt_note(&real, &to, random).unwrap(), Vec::new());
-    next.pair = 1;
+    next.index = 1;
     ann.scan(&next).unwrap();
     assert_eq!(ann.balance().unwrap(), 1);
 }
@@ -233,7 +292,7 @@ fn wallet_refuses_transfer_events_out_of_order() {
     let prepared = ann.prepare(&deposit(1), random).unwrap();
     ann.scan(&prepared.event).unwrap();
     let error = ann.scan(&prepared.event).unwrap_err().to_string();
-    let expected = "expected the event with note pair 1 next, but got note pair 0";
+    let expected = "expected transfer 1 next, but got transfer 0";
     assert!(error.starts_with(expected), "{error}");
     assert_eq!(ann.balance().unwrap(), 1);
 }
@@ -257,7 +316,7 @@ fn order_of_payment_and_change_notes_is_random() {
 /// Returns a wallet after three deposits, of 5, 7 and 9 tokens.
 fn wallet_of_three(engine: &LimitedEngine) -> Wallet<LimitedEngine> {
     let random = &mut StdRng::seed_from_u64(6);
-    let mut ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32])).unwrap();
+    let mut ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32], POOL)).unwrap();
     for amount_in in [5, 7, 9] {
         let prepared = ann.prepare(&deposit(amount_in), random).unwrap();
         ann.scan(&prepared.event).unwrap();
@@ -294,7 +353,7 @@ fn interrupted_rescan_is_repeated_when_the_wallet_opens() {
         engine.allow(cut_short);
         let outcome = ann.rescan();
         engine.allow(usize::MAX);
-        ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32])).unwrap();
+        ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32], POOL)).unwrap();
         let found = (ann.notes().unwrap(), ann.history().unwrap());
         assert!(
             found.0 == notes && found.1 == history,
@@ -308,5 +367,5 @@ fn interrupted_rescan_is_repeated_when_the_wallet_opens() {
     assert!(cut_short > 3, "there is a write for each event");
     // The rescan is complete: opening the wallet writes nothing more.
     engine.allow(0);
-    drop(Wallet::open(engine, Keys::from_seed(&[1; 32])).unwrap());
+    drop(Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap());
 }

@@ -33,7 +33,7 @@ pub(super) fn prove(arguments: &Prove, output: Output) -> Result<Outcome, CliErr
 pub(super) fn verify(arguments: &Verify, output: Output) -> Result<Outcome, CliError> {
     let name = arguments.statement.as_deref();
     let circuit = name
-        .map(|name| statements::find(name)?.circuit())
+        .map(|name| Ok::<_, CliError>(statements::find(name)?.circuit()?))
         .transpose()?;
     let Verify {
         keys,

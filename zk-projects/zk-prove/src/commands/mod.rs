@@ -1,6 +1,5 @@
 //! Runs the commands.
 
-mod applications;
 mod audit;
 mod ceremony;
 mod circuit;
@@ -11,11 +10,11 @@ mod statement;
 
 use std::path::{Path, PathBuf};
 
+use devnet::milliseconds;
 use program::CheckedKeyCache;
 use proof::files::json;
 use proof::verify::Proof;
 
-use crate::apps::milliseconds;
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
 use crate::output::Output;
@@ -58,10 +57,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => files::run(command, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
-        Command::Mixer(command) => applications::mixer(command, output),
-        Command::Password(command) => applications::password(&command, output),
-        Command::Merkle(command) => applications::merkle(command, output),
-        Command::Token(command) => applications::token(command, output),
+        Command::Application(command) => command.run(remembered(), output),
     }
 }
 

@@ -49,7 +49,7 @@ impl fmt::Display for List {
 }
 
 pub(super) fn list(output: Output) -> Result<Outcome, CliError> {
-    let entry = |app: &&dyn BuiltIn| {
+    let entry = |app: &dyn BuiltIn| {
         Ok(Entry {
             name: app.name(),
             about: app.about(),
@@ -57,7 +57,7 @@ pub(super) fn list(output: Output) -> Result<Outcome, CliError> {
             public_inputs: app.public_inputs(),
         })
     };
-    let entries: Result<_, CliError> = statements::ALL.iter().map(entry).collect();
+    let entries: Result<_, CliError> = statements::all().map(entry).collect();
     output.print(&List(entries?))
 }
 

@@ -22,8 +22,7 @@ use ark_std::rand::rngs::OsRng;
 use storage::{Batch, Direction, Engine, KeyRange};
 use storage_tikv::Location;
 
-use crate::error::CliError;
-use crate::paths;
+use crate::{Error, Result, files};
 
 const PLACES: &str = "stores.json";
 const ID: &str = "world-id";
@@ -51,11 +50,11 @@ impl Stores {
     }
 
     /// Opens the store of an application. If the user chose another location, copies the store there first.
-    pub(crate) fn open(&self, name: &str) -> Result<Box<dyn Engine>, CliError> {
-        let own = Location::Directory(self.directory.join(name));
+    pub(crate) fn open(&self, name: &str) -> Result<Box<dyn Engine>> {
+        let own = Location::Directory(files::entry(&self.directory, name)?);
         let mut places = self.places()?;
         let recorded = places.get(name).map(|text| text.parse()).transpose();
-        let recorded = recorded.map_err(|_| CliError::Stores(self.directory.join(PLACES)))?;
+        let recorded = recorded.map_err(|_| self.damaged())?;
         let current = recorded.clone().unwrap_or_else(|| own.clone());
         let wanted = match &self.wanted {
             Some(store) => store.join(name)?,
@@ -69,53 +68,55 @@ impl Stores {
             };
             return match is_ours {
                 true => Ok(engine),
-                false => Err(self.taken(wanted, current)),
+                false => Err(self.taken(&wanted, &current)),
             };
         }
-        let engine = self.copy(&current, wanted.clone())?;
+        let engine = self.copy(&current, &wanted)?;
         places.insert(name.to_owned(), wanted.to_string());
         let text = serde_json::to_vec_pretty(&places).expect("names and addresses are texts");
-        paths::write(&self.directory.join(PLACES), &text)?;
+        files::write(&self.directory.join(PLACES), &text)?;
         Ok(engine)
     }
 
-    fn places(&self) -> Result<BTreeMap<String, String>, CliError> {
+    fn places(&self) -> Result<BTreeMap<String, String>> {
         let path = self.directory.join(PLACES);
         match path.exists() {
-            true => {
-                serde_json::from_slice(&paths::read(&path)?).map_err(|_| CliError::Stores(path))
-            }
+            true => serde_json::from_str(&files::read(&path)?).map_err(|_| self.damaged()),
             false => Ok(BTreeMap::new()),
         }
     }
 
     /// Returns the random number that identifies this devnet. The first call creates the number.
-    fn id(&self) -> Result<String, CliError> {
+    fn id(&self) -> Result<String> {
         let path = self.directory.join(ID);
         if !path.exists() {
             let mut bytes = [0; 16];
             OsRng.fill_bytes(&mut bytes);
-            paths::write(&path, hex::encode(bytes).as_bytes())?;
+            files::write(&path, hex::encode(bytes).as_bytes())?;
         }
-        let text = String::from_utf8(paths::read(&path)?);
-        text.map_err(|_| CliError::NotText(path))
+        files::read(&path)
     }
 
-    fn taken(&self, store: Location, current: Location) -> CliError {
-        CliError::StoreTaken {
-            store,
-            current,
-            directory: self.directory.clone(),
-        }
+    fn damaged(&self) -> Error {
+        Error::file(&self.directory.join(PLACES))(
+            "the file is damaged (expected the locations of the application stores). Restore it from a backup",
+        )
+    }
+
+    fn taken(&self, store: &Location, current: &Location) -> Error {
+        let directory = self.directory.display();
+        Error::new(format_args!(
+            "--store: {store} contains other data, or an old copy. The current data of {directory} is in {current}: pass that store, or an empty one"
+        ))
     }
 
     /// Copies the data in `current` to `wanted`, and marks the copy as part of this devnet.
-    fn copy(&self, current: &Location, wanted: Location) -> Result<Box<dyn Engine>, CliError> {
+    fn copy(&self, current: &Location, wanted: &Location) -> Result<Box<dyn Engine>> {
         let id = self.id()?;
         let moving = [MOVING, id.as_bytes()].concat();
         let (target, found) = wanted.open_marked(MARK, &moving)?;
         if found.is_none_or(|found| found != moving) {
-            return Err(self.taken(wanted, current.clone()));
+            return Err(self.taken(wanted, current));
         }
         let is_made = match current {
             Location::Directory(path) => path.exists(),
@@ -210,12 +211,12 @@ mod tests {
             .unwrap();
         for _ in 0..2 {
             let error = open(1, at(elsewhere.path())).err().unwrap();
-            assert!(matches!(error, CliError::StoreTaken { .. }), "{error}");
+            assert!(error.to_string().contains("other data"), "{error}");
         }
         open(1, None).unwrap().put(b"b", b"2").unwrap();
         // The store in another devnet's own directory has no record that marks it as part of that devnet, but must be refused too.
         let error = open(0, at(worlds[1].path())).err().unwrap();
-        assert!(matches!(error, CliError::StoreTaken { .. }), "{error}");
+        assert!(error.to_string().contains("other data"), "{error}");
         let kept = open(0, None).unwrap();
         assert_eq!(kept.scan(&KeyRange::all(), Direction::Forward).count(), 2);
     }

@@ -10,28 +10,31 @@ use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
-use proof::verify::Proof;
+use proof::verify::{Proof, Verifier};
 use zeroize::Zeroizing;
 
-use crate::error::CliError;
+use crate::Result;
 
 /// A statement with its loaded key.
-pub(crate) struct LoadedProver<S> {
+pub struct LoadedProver<S> {
     pub(crate) r1cs: R1cs,
     pub(crate) prover: Prover,
     pub(crate) origin: Origin,
     /// Duration of the setup. Zero if the key already existed.
-    pub(crate) setup: Duration,
+    pub setup: Duration,
     statement: PhantomData<fn() -> S>,
 }
 
 /// A proof, and the time that was needed to create it.
-pub(crate) struct TimedProof {
-    pub(crate) proof: Proof,
-    pub(crate) public: Vec<Fr>,
-    pub(crate) witness: Duration,
+pub struct TimedProof {
+    /// The proof.
+    pub proof: Proof,
+    /// The public inputs, in the order of the statement.
+    pub public: Vec<Fr>,
+    /// Duration of computing the witness.
+    pub witness: Duration,
     /// Duration of proving, including the verification of the proof.
-    pub(crate) proving: Duration,
+    pub proving: Duration,
 }
 
 impl<S: R1csCircuit> LoadedProver<S> {
@@ -40,7 +43,7 @@ impl<S: R1csCircuit> LoadedProver<S> {
         folder: &KeyDirectory,
         circuit: Circuit,
         remembered: &CheckedKeyCache,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self> {
         let (prover, manifest) = folder.load_prover(Some(&circuit), remembered)?;
         Ok(Self {
             r1cs: circuit.r1cs,
@@ -51,15 +54,21 @@ impl<S: R1csCircuit> LoadedProver<S> {
         })
     }
 
+    /// Returns the verifier of the key.
+    #[must_use]
+    pub fn verifier(&self) -> &Verifier {
+        self.prover.verifier()
+    }
+
     /// Creates a proof. Runs the statement's own check first, because its error names the wrong field.
-    pub(crate) fn prove(
-        &self,
-        public: &S::Public,
-        private: &S::Private,
-    ) -> Result<TimedProof, CliError> {
+    ///
+    /// # Errors
+    ///
+    /// If the input does not satisfy the statement.
+    pub fn prove(&self, public: &S::Public, private: &S::Private) -> Result<TimedProof> {
         S::check(public, private)?;
         let began = Instant::now();
-        let wires = Zeroizing::new(witness::<S>(public, private).map_err(CliError::Synthesis)?);
+        let wires = Zeroizing::new(witness::<S>(public, private)?);
         let calculated = Instant::now();
         let proof = self
             .prover

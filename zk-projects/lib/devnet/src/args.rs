@@ -1,0 +1,123 @@
+//! The command-line arguments that all applications share.
+
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::Address;
+use clap::Args;
+use program::CheckedKeyCache;
+use storage_tikv::Location;
+
+use crate::{Devnet, Report, Result};
+
+/// Default of `--dir`.
+const DEFAULT_DIRECTORY: &str = "zk-devnet";
+/// Default of `--dir` in earlier versions. Still used if this directory exists and the new default does not.
+const EARLIER_DIRECTORY: &str = "zk-world";
+
+/// The directory with an application's local EVM.
+#[derive(Debug, Clone, Args)]
+pub struct DevnetArgs {
+    /// Directory with the local EVM, the keys and the applications' data; created if it does not exist. If `zk-devnet` does not exist, an
+    /// existing `zk-world` is used, which was the default in earlier versions
+    #[arg(
+        long,
+        value_name = "DIR",
+        default_value = DEFAULT_DIRECTORY,
+        env = "ZK_PROVE_DIR"
+    )]
+    dir: PathBuf,
+}
+
+impl DevnetArgs {
+    /// Opens the devnet, and runs `command` on it. An error after [`Devnet::submit`] has the kind [`crate::ErrorKind::TookEffect`].
+    ///
+    /// # Errors
+    ///
+    /// If the devnet cannot be opened, or `command` fails.
+    pub fn run(
+        &self,
+        checked_keys: CheckedKeyCache,
+        command: impl FnOnce(&mut Devnet) -> Result<Report>,
+    ) -> Result<Report> {
+        Devnet::open(self.directory(), checked_keys, None)?.run(command)
+    }
+
+    /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only that directory exists.
+    fn directory(&self) -> &Path {
+        let earlier = Path::new(EARLIER_DIRECTORY);
+        let is_default = self.dir == Path::new(DEFAULT_DIRECTORY);
+        match is_default && !self.dir.exists() && earlier.exists() {
+            true => earlier,
+            false => &self.dir,
+        }
+    }
+}
+
+/// The directory of the local EVM, and the location of the application's store.
+#[derive(Debug, Clone, Args)]
+pub struct StoreArgs {
+    #[command(flatten)]
+    place: DevnetArgs,
+    /// Where to store public data, such as the Merkle tree: a directory, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
+    /// copied, and the choice is remembered. Chain, keys, notes and secrets stay in --dir. A cluster sees when you run a command, and
+    /// from which network address. Default: inside --dir
+    #[arg(
+        long,
+        value_name = "DIR|tikv://HOST:PORT[/NAMESPACE]",
+        env = "ZK_PROVE_STORE"
+    )]
+    store: Option<Location>,
+}
+
+impl StoreArgs {
+    /// Opens the devnet, and runs `command` on it. See [`DevnetArgs::run`].
+    ///
+    /// # Errors
+    ///
+    /// If the devnet cannot be opened, or `command` fails.
+    pub fn run(
+        &self,
+        checked_keys: CheckedKeyCache,
+        command: impl FnOnce(&mut Devnet) -> Result<Report>,
+    ) -> Result<Report> {
+        Devnet::open(self.place.directory(), checked_keys, self.store.clone())?.run(command)
+    }
+}
+
+/// Parses the address of an account, for clap's `value_parser`. Capital letters are a checksum
+/// ([EIP-55](https://eips.ethereum.org/EIPS/eip-55)), unless all letters have the same case.
+///
+/// # Errors
+///
+/// If the text is not `0x` and 40 hexadecimal digits, or its checksum is wrong.
+pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
+    const FORM: &str = "expected 0x and 40 hexadecimal digits";
+    let digits = text.strip_prefix("0x").ok_or(FORM)?;
+    let address: Address = text.parse().map_err(|_| FORM)?;
+    let has_checksum = digits != digits.to_lowercase() && digits != digits.to_uppercase();
+    match has_checksum && address.to_checksum(None) != text {
+        true => Err(
+            "the capital letters are not the address's checksum (EIP-55), so a digit is probably wrong: copy the address again",
+        ),
+        false => Ok(address),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_with_a_wrong_checksum_or_without_prefix_is_refused() {
+        for (text, is_valid) in [
+            ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed", true),
+            ("0x5aaeb6053f3e94c9b9a09f33669435e7ef1beaed", true),
+            ("0x5AAEB6053F3E94C9B9A09F33669435E7EF1BEAED", true),
+            ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee", false),
+            ("5aaeb6053f3e94c9b9a09f33669435e7ef1beaed", false),
+            ("0x5aaeb6", false),
+        ] {
+            assert_eq!(parse_address(text).is_ok(), is_valid, "{text}");
+        }
+    }
+}

@@ -1,0 +1,324 @@
+//! A directory with a local EVM, the contracts deployed in it, and the keys of their verifiers.
+//!
+//! ```text
+//! DIR/LOCK              locked while a command runs
+//! DIR/chain.json        the chain, with the names of its contracts
+//! DIR/keys/mixer/...    insecure keys, created when they are first needed
+//! DIR/mixer/...         an application's store, unless it was moved: see `stores`
+//! DIR/wallet-.../...    a wallet's notes, which are secret and never moved
+//! ```
+
+use std::fs::{self, File, Permissions, TryLockError};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use alloy_primitives::{Address, U256, address};
+use alloy_sol_types::{SolCall, SolValue};
+use program::{CheckedKeyCache, Circuit, KeyDirectory};
+use proof::circuit::R1csCircuit;
+use smart_contracts::abi::Verifier;
+use smart_contracts::chain::{Block, CallError, Chain, Receipt};
+use smart_contracts::contracts::Artifact;
+use smart_contracts::verifier;
+use storage::Engine;
+use storage::kvs::{LogEngine, Options};
+use storage_tikv::Location;
+
+use crate::stores::Stores;
+use crate::{Error, LoadedProver, Report, Result, files};
+
+/// The account that deploys contracts, and the default sender of transactions. It has no private key: the local chain does not check
+/// signatures.
+pub const OPERATOR: Address = address!("0x00000000000000000000000000000000000a11ce");
+/// Chain id that local development chains usually have.
+const CHAIN_ID: u64 = 31_337;
+const KEYS: &str = "keys";
+
+/// A local EVM with deployed contracts, and the applications' data, in one directory.
+pub struct Devnet {
+    directory: PathBuf,
+    chain: Chain,
+    checked_keys: CheckedKeyCache,
+    stores: Stores,
+    /// True after a transaction of [`Self::submit`] is on the chain.
+    took_effect: bool,
+    /// A lock that is held while the program runs. Without it, two programs could overwrite each other's chain.
+    _lock: File,
+}
+
+impl Devnet {
+    /// Opens or creates a devnet in a directory. `store` is the location that the user chose for the applications' stores, or `None` to
+    /// leave them where they are.
+    ///
+    /// # Errors
+    ///
+    /// If the directory is in use, belongs to another user, was created by an earlier version, or has lost its chain.
+    pub fn open(
+        directory: &Path,
+        checked_keys: CheckedKeyCache,
+        store: Option<Location>,
+    ) -> Result<Self> {
+        files::create_own_directory(directory)?;
+        let lock = lock(directory)?;
+        if !Chain::exists(directory) {
+            if directory.join(KEYS).exists() {
+                return Err(Error::file(directory)(
+                    "the directory has keys, but no chain.json: restore this file, or start again in a new directory with --dir",
+                ));
+            }
+            new_chain().save(directory)?;
+        }
+        let mut chain = Chain::load(directory)?;
+        chain.set_block(Block {
+            number: chain.block().number + 1,
+            timestamp: now().max(chain.block().timestamp),
+        });
+        Ok(Self {
+            directory: directory.to_owned(),
+            chain,
+            checked_keys,
+            stores: Stores::new(directory, store),
+            took_effect: false,
+            _lock: lock,
+        })
+    }
+
+    /// Runs a command, and adds to its report or its error whether its transaction took effect.
+    pub(crate) fn run(
+        mut self,
+        command: impl FnOnce(&mut Self) -> Result<Report>,
+    ) -> Result<Report> {
+        let outcome = command(&mut self);
+        let took_effect = self.took_effect;
+        match outcome {
+            Ok(report) => Ok(Report {
+                took_effect,
+                ..report
+            }),
+            Err(error) if took_effect => Err(Error::took_effect(error)),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the chain for reading.
+    #[must_use]
+    pub fn chain(&self) -> &Chain {
+        &self.chain
+    }
+
+    /// Returns whether a transaction of [`Self::submit`] is on the chain.
+    #[must_use]
+    pub fn took_effect(&self) -> bool {
+        self.took_effect
+    }
+
+    /// Sends a transaction that may be repeated without harm, such as an approval, and saves the chain.
+    ///
+    /// # Errors
+    ///
+    /// If the contract rejects the transaction, or the chain cannot be saved.
+    pub fn call<C: SolCall>(
+        &mut self,
+        from: Address,
+        to: Address,
+        call: &C,
+    ) -> Result<Receipt<C::Return>> {
+        let receipt = self.execute(from, to, U256::ZERO, call)?;
+        self.chain.save(&self.directory)?;
+        Ok(receipt)
+    }
+
+    /// Sends a transaction that the user must not repeat, such as a payment, and saves the chain. `value` is in wei.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::call`]. [`Self::took_effect`] says whether the transaction is on the chain nevertheless.
+    pub fn submit<C: SolCall>(
+        &mut self,
+        from: Address,
+        to: Address,
+        value: U256,
+        call: &C,
+    ) -> Result<Receipt<C::Return>> {
+        let receipt = self.execute(from, to, value, call)?;
+        let saved = self.chain.save(&self.directory);
+        // Saving can fail after the new file has its name. Only the chain on disk shows what happened.
+        let is_saved = || {
+            Chain::load(&self.directory).is_ok_and(|found| found.events() == self.chain.events())
+        };
+        self.took_effect |= saved.is_ok() || is_saved();
+        saved?;
+        Ok(receipt)
+    }
+
+    fn execute<C: SolCall>(
+        &mut self,
+        from: Address,
+        to: Address,
+        value: U256,
+        call: &C,
+    ) -> Result<Receipt<C::Return>> {
+        // A call of an address without code succeeds, and its ether is lost.
+        if self.chain.code(to).is_empty() {
+            return Err(Error::new(format_args!(
+                "there is no contract at {to}, so nothing was sent: start again in a new directory with --dir"
+            )));
+        }
+        self.chain
+            .call(from, to, value, call)
+            .map_err(|error| rejected(&error))
+    }
+
+    /// Opens the store of an application's public data: in the devnet's directory, or at the location that the user chose. Other programs
+    /// may see all requests to this store, and may change it.
+    ///
+    /// # Errors
+    ///
+    /// If the store cannot be opened, or belongs to another devnet.
+    pub fn shared_store(&self, name: &str) -> Result<Box<dyn Engine>> {
+        self.stores.open(name)
+    }
+
+    /// Opens a store for secrets, such as a wallet. It is always in the devnet's directory, and only its owner can read it.
+    ///
+    /// # Errors
+    ///
+    /// If the store cannot be opened.
+    pub fn private_store(&self, name: &str) -> Result<LogEngine> {
+        let path = files::entry(&self.directory, name)?;
+        files::create_own_directory(&path)?;
+        fs::set_permissions(&path, Permissions::from_mode(0o700)).map_err(Error::file(&path))?;
+        Ok(LogEngine::open(&path, Options::default())?)
+    }
+
+    /// Returns the key directory of the statement `S`.
+    #[must_use]
+    pub fn keys_path<S: R1csCircuit>(&self) -> PathBuf {
+        self.directory.join(KEYS).join(S::NAME)
+    }
+
+    /// Loads the proving key of the statement `S`. The first call creates the key.
+    ///
+    /// # Errors
+    ///
+    /// If the key is damaged, is for another circuit, or is missing although its verifier is deployed.
+    pub fn load_prover<S: R1csCircuit>(&self) -> Result<LoadedProver<S>> {
+        files::entry(&self.directory, KEYS)?;
+        let path = self.keys_path::<S>();
+        let keys = KeyDirectory::new(&path);
+        let circuit = Circuit::of_statement::<S>()?;
+        let mut setup = Duration::ZERO;
+        if !keys.manifest_path().exists() {
+            if self.chain.named(&verifier_name::<S>()).is_some() {
+                return Err(self.wrong_key::<S>());
+            }
+            // Create the key under another name, so that a command that is killed leaves no incomplete key.
+            let unfinished = path.with_added_extension("unfinished");
+            for leftover in [&unfinished, &path]
+                .into_iter()
+                .filter(|path| path.exists())
+            {
+                fs::remove_dir_all(leftover).map_err(Error::file(leftover))?;
+            }
+            let began = Instant::now();
+            KeyDirectory::new(&unfinished).create_insecure(&circuit)?;
+            files::rename(&unfinished, &path)?;
+            setup = began.elapsed();
+        }
+        let mut loaded = LoadedProver::load(&keys, circuit, &self.checked_keys)?;
+        loaded.setup = setup;
+        Ok(loaded)
+    }
+
+    /// Returns the address of the verifier contract of a key. The first call deploys the contract.
+    ///
+    /// # Errors
+    ///
+    /// If the deployed verifier has another key. Deposits could then not be withdrawn.
+    pub fn verifier<S: R1csCircuit>(&mut self, loaded: &LoadedProver<S>) -> Result<Address> {
+        let (name, key) = (verifier_name::<S>(), &loaded.prover.key().verifying);
+        let Some(address) = self.chain.named(&name) else {
+            return self.deploy(&name, &verifier::creation_code(key, loaded.origin)?, &[]);
+        };
+        let deployed = self
+            .chain
+            .view(OPERATOR, address, &Verifier::keyHashCall {})?;
+        match deployed == proof::solidity::key_hash(key)? {
+            true => Ok(address),
+            false => Err(self.wrong_key::<S>()),
+        }
+    }
+
+    fn wrong_key<S: R1csCircuit>(&self) -> Error {
+        Error::file(&self.keys_path::<S>())(
+            "the key of the deployed verifier is missing or was replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
+        )
+    }
+
+    /// Returns the address of the contract `name`. The first call deploys `artifact` with the constructor's `arguments`, a tuple of values
+    /// of fixed size.
+    ///
+    /// # Errors
+    ///
+    /// If the constructor reverts, or the chain cannot be saved.
+    pub fn contract(
+        &mut self,
+        name: &str,
+        artifact: Artifact,
+        arguments: &impl SolValue,
+    ) -> Result<Address> {
+        match self.chain.named(name) {
+            Some(address) => Ok(address),
+            None => self.deploy(name, &artifact.creation_code(), &arguments.abi_encode()),
+        }
+    }
+
+    fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
+        let receipt = self.chain.deploy(OPERATOR, code, arguments);
+        let address = receipt.map_err(|error| rejected(&error))?.created;
+        self.chain.set_name(name, address);
+        self.chain.save(&self.directory)?;
+        Ok(address)
+    }
+}
+
+fn rejected(error: &CallError) -> Error {
+    Error::new(format_args!(
+        "the contract rejected the transaction: {error}"
+    ))
+}
+
+fn verifier_name<S: R1csCircuit>() -> String {
+    format!("{}-verifier", S::NAME)
+}
+
+fn lock(directory: &Path) -> Result<File> {
+    let path = files::entry(directory, "LOCK")?;
+    let file = File::options().append(true).create(true).open(&path);
+    let file = file.map_err(Error::file(&path))?;
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => Err(Error::file(directory)(
+            "the directory is in use by another zk-prove: try again when it has finished",
+        )),
+        Err(TryLockError::Error(error)) => Err(Error::file(&path)(error)),
+    }
+}
+
+fn new_chain() -> Chain {
+    let genesis = Block {
+        number: 0,
+        timestamp: now(),
+    };
+    let mut chain = Chain::new(CHAIN_ID, genesis);
+    chain.fund(OPERATOR, U256::from(1_000_000_000_000_000_000_000_000_u128));
+    chain
+}
+
+/// Returns the current time in seconds since 1970, or 0 if the clock shows an earlier time.
+#[must_use]
+pub fn now() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH);
+    since.map_or(0, |since| since.as_secs())
+}

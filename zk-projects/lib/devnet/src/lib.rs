@@ -1,0 +1,47 @@
+//! A local EVM with keys, contracts and stores in one directory, and the interface of applications that run on it.
+//!
+//! # What it is
+//!
+//! An [`Application`] adds a command to `zk-prove`. The command opens a [`Devnet`] with [`DevnetArgs::run`] or [`StoreArgs::run`], which
+//! creates keys and deploys contracts when they are first needed.
+//!
+//! # What it guarantees
+//!
+//! The parts of a directory belong together: a key is compared with the deployed verifier before it is used, and no transaction goes to an
+//! address without code. If a command fails after [`Devnet::submit`], its error says that the transaction took effect. Links in the directory
+//! are refused, and so is a directory of another user.
+//!
+//! # Limits
+//!
+//! The keys are insecure, and the chain checks no signatures. One command at a time can use a directory.
+//!
+//! # How it works
+//!
+//! Each command writes in this order, so that a crash loses nothing:
+//!
+//! ```text
+//! 1. secrets that cannot be computed again: a note, a salt, a seed
+//! 2. the transaction                                                   Devnet::submit
+//! 3. trees and wallets, from the chain's events; repeated by the next command
+//! ```
+
+mod application;
+mod args;
+mod demo;
+mod devnet;
+mod error;
+mod files;
+mod prover;
+mod stores;
+
+pub use application::{Application, Report};
+pub use args::{DevnetArgs, StoreArgs, parse_address};
+pub use demo::{Attack, DemoReport, Gas, milliseconds};
+pub use devnet::{Devnet, OPERATOR, now};
+pub use error::{Error, ErrorKind, Result};
+pub use files::{read, read_secret, read_secret_text};
+pub use program::CheckedKeyCache;
+pub use prover::{LoadedProver, TimedProof};
+
+/// Number of deposits or members below which a command warns that an observer can guess the user.
+pub const SMALL_ANONYMITY_SET: u64 = 10;

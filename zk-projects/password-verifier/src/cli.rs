@@ -1,0 +1,394 @@
+//! The command `zk-prove password`: logins that do not send the password.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{Address, B256, U256};
+use ark_std::rand::rngs::OsRng;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use devnet::{
+    Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
+    Result, StoreArgs, TimedProof, milliseconds, now, read_secret, read_secret_text,
+};
+use gadgets::context::{abi_encode_address, keccak};
+use serde::Serialize;
+use smart_contracts::abi::Registry as contract;
+use smart_contracts::contracts::REGISTRY;
+use smart_contracts::words::{proof_argument, word};
+use storage::Engine;
+use zeroize::Zeroizing;
+
+use crate::{
+    Action, Challenge, Cost, Intent, KeyFile, Login, LoginError, Registry, Secrets, user_word,
+};
+
+/// Name of the service, a part of every commitment.
+const SERVICE: &str = "zk-prove";
+/// Seconds for which a login's proof is valid.
+const EXPIRES_AFTER_S: u64 = 300;
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove password register --user ann --key ann.key
+  zk-prove password login --user ann --key ann.key --action 'show my messages'";
+
+/// Password verifier: log in without sending the password
+#[derive(Debug, Parser)]
+#[command(name = "password", after_help = EXAMPLES)]
+enum Command {
+    /// Register a user at the local registry
+    #[command(after_help = EXAMPLES)]
+    Register {
+        #[command(flatten)]
+        user: User,
+        /// File to create for a random key, which protects the password against guessing
+        #[arg(long, value_name = "FILE", required_unless_present = "no_key")]
+        key: Option<PathBuf>,
+        /// Use no key file. Anyone who reads the chain or records a login can then try to guess the password
+        #[arg(long, conflicts_with = "key")]
+        no_key: bool,
+    },
+    /// Log in for one action
+    #[command(after_help = EXAMPLES)]
+    Login {
+        #[command(flatten)]
+        user: User,
+        /// The user's key file, if there is one
+        #[arg(long, value_name = "FILE")]
+        key: Option<PathBuf>,
+        /// Action that the login allows. The proof is valid only for this action
+        #[arg(long, default_value = "log in")]
+        action: String,
+    },
+}
+
+/// The user who logs in or registers.
+#[derive(Debug, Args)]
+struct User {
+    #[command(flatten)]
+    place: StoreArgs,
+    /// The user's name
+    #[arg(long = "user", value_name = "USER")]
+    name: String,
+    /// File with the password, which only you can read. Default: ask for it
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+}
+
+/// The command `zk-prove password`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+        let command = Command::from_arg_matches(arguments)?;
+        let (Command::Register { user, .. } | Command::Login { user, .. }) = &command;
+        let password = read_password(user.password_file.as_deref())?;
+        let mut credentials = Credentials {
+            user: &user.name,
+            password: password.as_bytes(),
+            key: None,
+        };
+        user.place.run(checked_keys, |devnet| {
+            let mut service = Service::open(devnet)?;
+            match &command {
+                Command::Register { key, .. } => {
+                    Report::new(&service.register(&mut credentials, key.as_deref())?)
+                }
+                Command::Login { key, action, .. } => {
+                    credentials.key = key.as_deref().map(read_secret).transpose()?;
+                    Report::new(&service.login(&credentials, action)?)
+                }
+            }
+        })
+    }
+
+    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
+        demo(devnet, directory)
+    }
+}
+
+/// Reads the password: the first line of `file`, which only its owner may read, or the user's input at a prompt.
+fn read_password(file: Option<&Path>) -> Result<Zeroizing<String>> {
+    let text = match file {
+        Some(file) => read_secret_text(file)?,
+        None => Zeroizing::new(rpassword::prompt_password("password: ").map_err(|error| {
+            Error::new(format_args!(
+                "cannot ask for the password: {error}; pass a file with --password-file"
+            ))
+        })?),
+    };
+    match text.lines().next().unwrap_or_default() {
+        "" => Err(Error::new(
+            "no password: type it at the prompt, or pass a file with --password-file",
+        )),
+        line => Ok(Zeroizing::new(line.to_owned())),
+    }
+}
+
+/// The registry of users on the devnet: the contract, and the stored salts.
+struct Service<'w> {
+    devnet: &'w mut Devnet,
+    loaded: LoadedProver<Login>,
+    address: Address,
+    records: Registry<Box<dyn Engine>>,
+}
+
+/// The result of a registration.
+#[derive(Debug, Serialize)]
+struct Registered {
+    user: String,
+    key_file: bool,
+    gas: u64,
+}
+
+impl fmt::Display for Registered {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "{} is registered, {} gas", self.user, self.gas)?;
+        match self.key_file {
+            true => writeln!(
+                out,
+                "You need the password and the key file to log in: keep a copy of the key file."
+            ),
+            false => writeln!(
+                out,
+                "WARNING: without a key file, anyone who reads the chain or records a login can try to guess the password."
+            ),
+        }
+    }
+}
+
+/// The result of a login.
+#[derive(Debug, Serialize)]
+struct LoggedIn {
+    user: String,
+    action: String,
+    gas: u64,
+    witness_ms: f64,
+    proving_ms: f64,
+}
+
+impl fmt::Display for LoggedIn {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (user, action, gas) = (&self.user, self.action.escape_debug(), self.gas);
+        writeln!(
+            out,
+            "{user} is logged in for \"{action}\", {gas} gas; proved in {} ms",
+            self.proving_ms
+        )
+    }
+}
+
+/// The name, the password and the key file of a user.
+struct Credentials<'a> {
+    user: &'a str,
+    password: &'a [u8],
+    key: Option<KeyFile>,
+}
+
+impl<'w> Service<'w> {
+    /// Opens the registry. The first call creates the proving key and deploys the contracts.
+    fn open(devnet: &'w mut Devnet) -> Result<Self> {
+        let loaded = devnet.load_prover()?;
+        let verifier = devnet.verifier(&loaded)?;
+        let address = devnet.contract("registry", REGISTRY, &(verifier,))?;
+        Ok(Self {
+            records: Registry::new(devnet.shared_store("password-verifier")?, SERVICE),
+            devnet,
+            loaded,
+            address,
+        })
+    }
+
+    /// Returns the contract's record of a user. Its commitment is 0 if the name is free.
+    fn on_chain(&self, user: &str) -> Result<contract::usersReturn> {
+        let name = B256::from(user_word(SERVICE, user));
+        Ok(self
+            .devnet
+            .chain()
+            .view(OPERATOR, self.address, &contract::usersCall { name })?)
+    }
+
+    /// Registers a user. Creates the key file `key_file` and adds it to the credentials. Removes it if the user is not registered.
+    fn register(
+        &mut self,
+        of: &mut Credentials<'_>,
+        key_file: Option<&Path>,
+    ) -> Result<Registered> {
+        if !self.on_chain(of.user)?.commitment.is_zero() {
+            return Err(Error::new(format_args!(
+                "the user name `{}` is already registered: log in, or choose another name",
+                of.user
+            )));
+        }
+        of.key = key_file.map(new_key_file).transpose()?;
+        let gas = self.send_registration(of).inspect_err(|_| {
+            if let Some(path) = key_file.filter(|_| !self.devnet.took_effect()) {
+                // Ignore an error here: the first error is more useful for the user.
+                let _ = std::fs::remove_file(path);
+            }
+        })?;
+        Ok(Registered {
+            user: of.user.to_owned(),
+            key_file: of.key.is_some(),
+            gas,
+        })
+    }
+
+    /// Stores the user's salt, sends the commitment to the contract, and returns the gas of the call.
+    fn send_registration(&mut self, of: &Credentials<'_>) -> Result<u64> {
+        let key = of.key.as_ref();
+        let registration = Secrets::register(
+            SERVICE,
+            of.user,
+            of.password,
+            key,
+            Cost::DEFAULT,
+            &mut OsRng,
+        )?;
+        // Save the salt before the transaction: without the salt, the user could never log in. If the transaction fails, the name is still
+        // free, and the next registration replaces the saved record.
+        self.records.replace(of.user, &registration)?;
+        let call = contract::registerCall {
+            user: B256::from(user_word(SERVICE, of.user)),
+            commitment: word(registration.commitment),
+        };
+        Ok(self
+            .devnet
+            .submit(OPERATOR, self.address, U256::ZERO, &call)?
+            .gas)
+    }
+
+    /// Creates the proof for a login that allows one action. Also returns the time at which the proof expires, in seconds since 1970.
+    fn prove(&self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+        let on_chain = self.on_chain(of.user)?;
+        if on_chain.commitment.is_zero() {
+            return Err(LoginError::Unknown.into());
+        }
+        let registration = self.records.record(of.user)?.registration;
+        if word(registration.commitment) != on_chain.commitment {
+            return Err(Error::new(
+                "the stored salt does not belong to the user's commitment in the contract: restore the store from a backup",
+            ));
+        }
+        let (key, salt) = (of.key.as_ref(), &registration.salt);
+        let secrets = Secrets::derive(SERVICE, of.user, of.password, key, salt, registration.cost)?;
+        if secrets.commitment() != registration.commitment {
+            return Err(Error::new(
+                "the password or the key file is wrong; nothing was sent",
+            ));
+        }
+        let intent = Intent {
+            chain_id: self.devnet.chain().chain_id(),
+            contract: self.address.into_array(),
+            action: Action::Login(keccak(action.as_bytes())),
+            session: abi_encode_address(OPERATOR.into_array()),
+        };
+        let challenge = Challenge {
+            chain_id: intent.chain_id,
+            contract: intent.contract,
+            user: user_word(SERVICE, of.user),
+            nonce: on_chain.nonce.saturating_to(),
+            expiry_s: now() + EXPIRES_AFTER_S,
+            action: intent.action,
+            session: intent.session,
+        };
+        let (public, private) = secrets.login(&intent, &challenge)?;
+        Ok((self.loaded.prove(&public, &private)?, challenge.expiry_s))
+    }
+
+    /// Sends a login from the account `from`, and returns the gas of the call.
+    fn send(
+        &mut self,
+        from: Address,
+        user: &str,
+        action: &str,
+        (timed, expiry_s): &(TimedProof, u64),
+    ) -> Result<u64> {
+        let call = contract::loginCall {
+            proof: proof_argument(&timed.proof),
+            user: B256::from(user_word(SERVICE, user)),
+            action: B256::from(keccak(action.as_bytes())),
+            expiry: U256::from(*expiry_s),
+        };
+        Ok(self
+            .devnet
+            .submit(from, self.address, U256::ZERO, &call)?
+            .gas)
+    }
+
+    fn login(&mut self, of: &Credentials<'_>, action: &str) -> Result<LoggedIn> {
+        let proved = self.prove(of, action)?;
+        let gas = self.send(OPERATOR, of.user, action, &proved)?;
+        Ok(LoggedIn {
+            user: of.user.to_owned(),
+            action: action.to_owned(),
+            gas,
+            witness_ms: milliseconds(proved.0.witness),
+            proving_ms: milliseconds(proved.0.proving),
+        })
+    }
+}
+
+/// Creates a key file of mode 0600. The file must not exist.
+fn new_key_file(path: &Path) -> Result<KeyFile> {
+    let key = KeyFile::random(&mut OsRng);
+    secrets::write_new(path, key.to_text().as_bytes())?;
+    Ok(key)
+}
+
+/// Registers a user and logs in. The contract must refuse the same proof if the sender or the action differs, or if it is replayed.
+fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
+    let mut service = Service::open(devnet)?;
+    let mut credentials = Credentials {
+        user: "alice",
+        password: b"correct horse battery staple",
+        key: None,
+    };
+    let registered = service.register(&mut credentials, Some(&directory.join("alice-key")))?;
+    let action = "show my messages";
+    let proved = service.prove(&credentials, action)?;
+    let mut shown = DemoReport::new(&service.loaded, &proved.0)?;
+    let relayed = service.send(Address::repeat_byte(0xee), "alice", action, &proved);
+    let other = service.send(OPERATOR, "alice", "delete my messages", &proved);
+    let gas = service.send(OPERATOR, "alice", action, &proved)?;
+    let again = service.send(OPERATOR, "alice", action, &proved);
+    shown.accepted = true;
+    shown.attack("log in from another account with a copied proof", &relayed);
+    shown.attack("use the proof for another action", &other);
+    shown.attack("use the proof twice", &again);
+    shown.gas("register", registered.gas);
+    shown.gas("login", gas);
+    Ok(shown)
+}
+
+#[cfg(test)]
+mod tests {
+    use statement_suite::LimitedEngine;
+
+    use super::*;
+
+    #[test]
+    fn user_name_stays_free_if_its_salt_cannot_be_stored() {
+        let directory = tempfile::tempdir().expect("a temporary directory");
+        let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)
+            .expect("the directory is new");
+        let mut service = Service::open(&mut devnet).expect("the registry is created");
+        let mut credentials = Credentials {
+            user: "ann",
+            password: b"correct horse",
+            key: None,
+        };
+        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
+        let key = directory.path().join("ann.key");
+        let lost = service.register(&mut credentials, Some(&key));
+        assert!(lost.is_err(), "the store refuses the salt");
+        service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
+        let registered = service.register(&mut credentials, Some(&key));
+        registered.expect("the name is still free");
+    }
+}

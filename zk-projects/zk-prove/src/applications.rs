@@ -1,0 +1,99 @@
+//! The list of applications. Their commands, `demo`, `list` and the commands for built-in statements all come from this list.
+
+use std::sync::OnceLock;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
+use devnet::{Application, CheckedKeyCache};
+
+use crate::commands::Outcome;
+use crate::error::CliError;
+use crate::output::{self, Output};
+use crate::statements::{BuiltIn, Proves};
+
+/// An application and its statements. The name of the first statement is the name of the application's demo.
+pub struct Entry(
+    pub &'static dyn Application,
+    pub &'static [&'static dyn BuiltIn],
+);
+
+/// The applications of `zk-prove`, in the order in which the course in `talent-plan` covers them.
+#[rustfmt::skip]
+pub(crate) const APPLICATIONS: &[Entry] = &[
+    Entry(&password_verifier::cli::App, &[&Proves::<password_verifier::Login>::new("log in with a password that the verifier never sees")]),
+    Entry(&merkle_proof::cli::App, &[
+        &Proves::<merkle_proof::Membership>::new("send a message as a member of a group, one on each subject"),
+        &Proves::<merkle_proof::PublicMembership>::new("show that a public value is in a list"),
+    ]),
+    Entry(&mixer::cli::App, &[&Proves::<mixer::Withdraw>::new("withdraw from a pool of equal deposits without showing which was yours")]),
+    Entry(&token_transfer::cli::App, &[&Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners")]),
+];
+
+/// The applications of this program, if it has its own. The list is global because clap builds commands without a context.
+pub(crate) static OWN: OnceLock<&[Entry]> = OnceLock::new();
+
+/// Returns the applications of this program.
+pub(crate) fn all() -> &'static [Entry] {
+    OWN.get().copied().unwrap_or(APPLICATIONS)
+}
+
+fn find(command: &str) -> Option<&'static dyn Application> {
+    let mut applications = all().iter().map(|entry| entry.0);
+    applications.find(|application| application.command().get_name() == command)
+}
+
+/// The command of an application, as the user entered it.
+#[derive(Debug)]
+pub(crate) struct ApplicationCommand {
+    name: String,
+    arguments: ArgMatches,
+}
+
+impl ApplicationCommand {
+    /// Runs the command, and prints its result.
+    pub(crate) fn run(
+        &self,
+        checked_keys: CheckedKeyCache,
+        output: Output,
+    ) -> Result<Outcome, CliError> {
+        let application = find(&self.name).expect("clap accepts only the commands in the list");
+        let report = application.run(&self.arguments, checked_keys)?;
+        let text = output.choose(&report.text, &report.json);
+        output::text(text).map_err(
+            |error| match report.took_effect && !error.is_closed_pipe() {
+                true => devnet::Error::took_effect(error).into(),
+                false => error,
+            },
+        )
+    }
+}
+
+impl FromArgMatches for ApplicationCommand {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        let missing = || clap::Error::new(ErrorKind::MissingSubcommand);
+        let (name, arguments) = matches.subcommand().ok_or_else(missing)?;
+        Ok(Self {
+            name: name.to_owned(),
+            arguments: arguments.clone(),
+        })
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        *self = Self::from_arg_matches(matches)?;
+        Ok(())
+    }
+}
+
+impl Subcommand for ApplicationCommand {
+    fn augment_subcommands(command: Command) -> Command {
+        command.subcommands(all().iter().map(|entry| entry.0.command()))
+    }
+
+    fn augment_subcommands_for_update(command: Command) -> Command {
+        Self::augment_subcommands(command)
+    }
+
+    fn has_subcommand(name: &str) -> bool {
+        find(name).is_some()
+    }
+}

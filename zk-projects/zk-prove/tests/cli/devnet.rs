@@ -1,0 +1,153 @@
+//! Tests of the applications with a directory whose parts were lost, replaced or changed.
+
+use std::os::unix::fs::symlink;
+
+use super::*;
+
+const CHAIN: &str = "zk-devnet/chain.json";
+
+fn withdraw(note: &str) -> String {
+    format!("mixer withdraw --note {note} --to {ACCOUNT}")
+}
+
+#[test]
+fn mixer_sends_a_proof_that_prove_has_created() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "mixer deposit --note note");
+    let payment = format!("--to {ACCOUNT} --relayer {ACCOUNT} --fee 5");
+    let input = done(at, &format!("mixer input --note note {payment}"));
+    write_private(&at.join("input.json"), &input);
+    done(
+        at,
+        "prove mixer --keys zk-devnet/keys/mixer --input input.json --out proof",
+    );
+    let said = ends_with(
+        1,
+        at,
+        &format!("mixer withdraw --proof proof --to {ACCOUNT}"),
+    );
+    assert!(said.contains("another recipient, relayer, fee"), "{said}");
+    let send = format!("mixer withdraw --proof proof {payment}");
+    let said = done(at, &send);
+    assert!(said.contains("everyone can see which deposit"), "{said}");
+    assert!(ends_with(1, at, &send).contains("already withdrawn, to 0x"));
+
+    // The first deposit is known to be gone, so it hides no later withdrawal.
+    done(at, "mixer deposit --note second");
+    let withdrawn = json(&done(at, &format!("{} --json", withdraw("second"))));
+    assert_eq!(withdrawn["anonymity_set"], 1);
+}
+
+#[test]
+fn applications_follow_a_reorganisation_of_the_chain() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "mixer deposit --note first");
+    done(at, "token mint --wallet ann 100");
+    let before = fs::read(at.join(CHAIN)).unwrap();
+    done(at, "mixer deposit --note dropped");
+    done(at, &withdraw("first"));
+    done(at, &format!("token send --wallet ann --to {ACCOUNT} 30"));
+    fs::write(at.join(CHAIN), before).unwrap();
+    done(at, "mixer deposit --note third");
+    done(at, &withdraw("first"));
+    done(at, &withdraw("third"));
+    assert!(ends_with(1, at, &withdraw("dropped")).contains("not among"));
+    done(at, &format!("token send --wallet ann --to {ACCOUNT} 100"));
+}
+
+#[test]
+fn program_that_writes_to_the_store_cannot_add_a_member() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    for name in ["ann", "intruder"] {
+        let leaf = done(at, &format!("merkle new-identity --secret {name}"));
+        fs::write(at.join(format!("{name}.leaf")), leaf).unwrap();
+    }
+    done(at, "merkle add --leaves ann.leaf");
+    // The intruder's leaf stays in the store, but its root was never sent to this chain.
+    let before = fs::read(at.join(CHAIN)).unwrap();
+    done(at, "merkle add --leaves intruder.leaf");
+    fs::write(at.join(CHAIN), before).unwrap();
+    ends_with(1, at, "merkle signal --secret intruder");
+    assert!(done(at, "merkle signal --secret ann").contains("one of 1 members"));
+}
+
+#[test]
+fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "merkle add --leaves /dev/null");
+    // A command that was killed has left a key without a manifest.
+    let keys = at.join("zk-devnet/keys/mixer");
+    fs::create_dir(&keys).unwrap();
+    fs::write(keys.join("mixer.zkey"), "incomplete").unwrap();
+    done(at, "mixer deposit --note first");
+
+    let refused = |expected| {
+        let said = ends_with(1, at, "mixer deposit --note second");
+        assert!(said.contains(expected), "{said}");
+        assert!(!at.join("second").exists());
+    };
+    fs::remove_dir_all(&keys).unwrap();
+    refused("restore the key");
+    done(at, "setup mixer --out zk-devnet/keys/mixer");
+    refused("restore the key");
+    let chain = fs::read_to_string(at.join(CHAIN)).unwrap();
+    fs::write(
+        at.join(CHAIN),
+        chain.replacen("\"version\":2", "\"version\":1", 1),
+    )
+    .unwrap();
+    refused("Start again in a new directory");
+    fs::remove_file(at.join(CHAIN)).unwrap();
+    refused("no chain.json");
+}
+
+#[test]
+fn failure_after_the_transaction_has_its_own_exit_code() {
+    let place = TempDir::new().unwrap();
+    let output = Command::new(env!("CARGO_BIN_EXE_zk-prove"))
+        .args(["mixer", "deposit", "--note", "note", "--dir", "zk-devnet"])
+        .current_dir(place.path())
+        .env("XDG_CACHE_HOME", place.path().join("cache"))
+        .stdout(fs::File::create("/dev/full").unwrap())
+        .output()
+        .unwrap();
+    let said = String::from_utf8(output.stderr).unwrap();
+    assert!(said.contains("the transaction took effect"), "{said}");
+    assert_eq!(output.status.code(), Some(3));
+}
+
+#[test]
+fn links_are_not_followed_and_wallets_are_private() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    let directory = at.join("zk-devnet");
+    fs::create_dir(&directory).unwrap();
+    fs::write(at.join("thesis"), "years of work").unwrap();
+    for name in ["LOCK", "chain.json.new"] {
+        symlink("../thesis", directory.join(name)).unwrap();
+    }
+    let balance = "token balance --wallet ann";
+    assert!(ends_with(1, at, balance).contains("links are not followed"));
+    fs::remove_file(directory.join("LOCK")).unwrap();
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o777)).unwrap();
+    assert!(ends_with(1, at, balance).contains("a directory of your own"));
+    fs::set_permissions(&directory, fs::Permissions::from_mode(0o755)).unwrap();
+    done(at, balance);
+    assert_eq!(fs::read(at.join("thesis")).unwrap(), b"years of work");
+    let mut entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
+    let wallet = entries.find(|entry| entry.file_name().to_string_lossy().starts_with("wallet-"));
+    assert_eq!(mode(&wallet.unwrap().path()), 0o700);
+}
+
+#[test]
+fn account_with_a_wrong_checksum_is_refused() {
+    let place = TempDir::new().unwrap();
+    for command in ["mixer withdraw --note note", "token send --wallet ann 1"] {
+        let command = format!("{command} --to 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee");
+        assert!(ends_with(2, place.path(), &command).contains("EIP-55"));
+    }
+}
