@@ -16,6 +16,7 @@
 //!   args: command line      commands: one module for each group       statements: what can be proved, by name
 //!   output: text or JSON    paths: files                              error: errors with their remedies
 //!   applications: the list of applications, which run on the crate `devnet`     demo: all of them
+//!   formats: the files of circom and snarkjs
 //! ```
 
 mod applications;
@@ -23,6 +24,7 @@ mod args;
 mod commands;
 mod demo;
 mod error;
+mod formats;
 mod output;
 mod paths;
 mod progress;
