@@ -1,4 +1,5 @@
-// Compiles contracts/ into a directory: `node compile.mjs DIRECTORY`. `cargo xtask sol` calls it; out/ is what it wrote.
+// Compiles contracts/ into a directory: `node compile.mjs DIRECTORY [PROJECT]`. `cargo xtask sol` calls it; out/ is what it wrote.
+// PROJECT is the directory that contains contracts/, for projects of `zk-prove new`. Default: the directory of this file.
 //
 // Each contract becomes NAME.json with its interface and code. manifest.json holds the hash of every source (this file included) and
 // of every output, so that a test without Node sees when one of them changed.
@@ -30,11 +31,12 @@ if (!solc.version().startsWith(`${VERSION}+`)) {
   throw new Error(`solc ${solc.version()} is installed, ${VERSION} is wanted: npm ci`);
 }
 const out = process.argv[2];
-const names = readdirSync(join(here, "contracts"), { recursive: true })
+const project = process.argv[3] ?? here;
+const names = readdirSync(join(project, "contracts"), { recursive: true })
   .map((name) => name.replaceAll("\\", "/"))
   .filter((name) => name.endsWith(".sol"))
   .sort();
-const read = (name) => readFileSync(join(here, name), "utf8");
+const read = (name) => readFileSync(join(name === "compile.mjs" ? here : project, name), "utf8");
 const sources = Object.fromEntries(names.map((name) => [`contracts/${name}`, { content: read(`contracts/${name}`) }]));
 const result = JSON.parse(solc.compile(JSON.stringify({ language: "Solidity", sources, settings })));
 const complaints = (result.errors ?? []).map((error) => error.formattedMessage);

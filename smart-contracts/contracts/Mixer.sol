@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {GROUP_ORDER, IVerifier3, requireVerifier} from "./IVerifier.sol";
+import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 
 /// @title A pool of equal deposits in ether, from which one can withdraw without showing which deposit was one's own
@@ -27,7 +27,7 @@ contract Mixer is MerkleTree {
     /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
     uint256 private constant PAYMENT_GAS = 100_000;
 
-    IVerifier3 public immutable verifier;
+    IVerifier public immutable verifier;
     /// What every deposit is, in wei.
     uint256 public immutable denomination;
 
@@ -35,9 +35,8 @@ contract Mixer is MerkleTree {
     mapping(uint256 commitment => bool) public isDeposited;
     mapping(uint256 nullifierHash => bool) public isSpent;
 
-    constructor(IVerifier3 verifier_, uint256 denomination_) {
-        uint256[8] memory proof;
-        requireVerifier(address(verifier_), abi.encodeCall(IVerifier3.verify, (proof, GROUP_ORDER, 0, 0)));
+    constructor(IVerifier verifier_, uint256 denomination_) {
+        requireVerifier(verifier_, 3);
         verifier = verifier_;
         denomination = denomination_;
     }
@@ -51,7 +50,7 @@ contract Mixer is MerkleTree {
     }
 
     function withdraw(
-        uint256[8] calldata proof,
+        bytes calldata proof,
         uint256 root,
         uint256 nullifierHash,
         address recipient,
@@ -64,7 +63,11 @@ contract Mixer is MerkleTree {
         isSpent[nullifierHash] = true;
         emit Withdrawn(nullifierHash, recipient, relayer, fee);
         // Refuses a nullifier that is not below r: it would be another key of the same note.
-        verifier.verify(proof, root, nullifierHash, contextOf(recipient, relayer, fee));
+        uint256[] memory inputs = new uint256[](3);
+        inputs[0] = root;
+        inputs[1] = nullifierHash;
+        inputs[2] = contextOf(recipient, relayer, fee);
+        verifier.verify(proof, inputs);
         pay(recipient, denomination - fee);
         pay(relayer, fee);
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {GROUP_ORDER, IVerifier2, requireVerifier} from "./IVerifier.sol";
+import {GROUP_ORDER, IVerifier, requireVerifier} from "./IVerifier.sol";
 
 /// @title Users and the commitments to their passwords; a login is a proof
 /// @dev Public inputs of the statement: commitment, context. A proof is good for one nonce of one user, one purpose, one action, one sender, until its
@@ -30,15 +30,11 @@ contract Registry {
         uint256 nonce;
     }
 
-    /// The order of the group; commitments are below it.
-    uint256 private constant R = 0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000001;
-
-    IVerifier2 public immutable verifier;
+    IVerifier public immutable verifier;
     mapping(bytes32 name => User) public users;
 
-    constructor(IVerifier2 verifier_) {
-        uint256[8] memory proof;
-        requireVerifier(address(verifier_), abi.encodeCall(IVerifier2.verify, (proof, GROUP_ORDER, 0)));
+    constructor(IVerifier verifier_) {
+        requireVerifier(verifier_, 2);
         verifier = verifier_;
     }
 
@@ -50,13 +46,13 @@ contract Registry {
 
     /// Proves knowledge of the password for an action of the sender's choice. If the sender is a contract, the action must be a hash of
     /// everything that this contract will do, including the account that called it.
-    function login(uint256[8] calldata proof, bytes32 user, bytes32 action, uint256 expiry) external {
+    function login(bytes calldata proof, bytes32 user, bytes32 action, uint256 expiry) external {
         uint256 nonce = authenticate(proof, user, Purpose.Login, action, expiry);
         emit LoggedIn(user, msg.sender, action, nonce);
     }
 
     /// Replaces the commitment.
-    function change(uint256[8] calldata proof, bytes32 user, uint256 commitment, uint256 expiry) external {
+    function change(bytes calldata proof, bytes32 user, uint256 commitment, uint256 expiry) external {
         authenticate(proof, user, Purpose.Change, bytes32(commitment), expiry);
         store(user, commitment);
     }
@@ -64,10 +60,10 @@ contract Registry {
     /// The second public input of the user's next proof. For `change`, the action is the new commitment.
     function contextOf(bytes32 user, Purpose purpose, bytes32 action, uint256 expiry, address sender) public view returns (uint256) {
         bytes memory bound = abi.encode(block.chainid, address(this), user, users[user].nonce, expiry, purpose, action, sender);
-        return uint256(keccak256(bound)) % R;
+        return uint256(keccak256(bound)) % GROUP_ORDER;
     }
 
-    function authenticate(uint256[8] calldata proof, bytes32 user, Purpose purpose, bytes32 action, uint256 expiry)
+    function authenticate(bytes calldata proof, bytes32 user, Purpose purpose, bytes32 action, uint256 expiry)
         private
         returns (uint256 nonce)
     {
@@ -77,11 +73,14 @@ contract Registry {
         uint256 context = contextOf(user, purpose, action, expiry, msg.sender);
         nonce = stored.nonce;
         stored.nonce = nonce + 1;
-        verifier.verify(proof, stored.commitment, context);
+        uint256[] memory inputs = new uint256[](2);
+        inputs[0] = stored.commitment;
+        inputs[1] = context;
+        verifier.verify(proof, inputs);
     }
 
     function store(bytes32 user, uint256 commitment) private {
-        if (commitment == 0 || commitment >= R) revert NotInField();
+        if (commitment == 0 || commitment >= GROUP_ORDER) revert NotInField();
         users[user].commitment = commitment;
         emit Registered(user, commitment);
     }

@@ -1,7 +1,7 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {GROUP_ORDER, IVerifier4, requireVerifier} from "./IVerifier.sol";
+import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 import {Poseidon2} from "./generated/Poseidon2.sol";
 import {Poseidon4} from "./generated/Poseidon4.sol";
@@ -62,41 +62,45 @@ contract ShieldedToken is MerkleTree {
     /// no tokens in them, and inserts no leaf. Such a call can withdraw from a full pool.
     uint256 public constant EMPTY_NOTE = 0x0bc188d27dcceadc1dcfb6af0a7af08fe2864eecec96c5ae7cee6db31ba599aa;
 
-    IVerifier4 public immutable verifier;
+    IVerifier public immutable verifier;
     IERC20 public immutable token;
 
     mapping(uint256 nullifier => bool) public isSpent;
     bool private transient entered;
 
-    constructor(IVerifier4 verifier_, IERC20 token_) {
+    constructor(IVerifier verifier_, IERC20 token_) {
         // Calls of an account without code succeed.
         if (address(token_).code.length == 0) revert NotAToken();
-        uint256[8] memory proof;
-        requireVerifier(address(verifier_), abi.encodeCall(IVerifier4.verify, (proof, GROUP_ORDER, 0, 0, 0)));
+        requireVerifier(verifier_, 4);
         verifier = verifier_;
         token = token_;
     }
 
     /// Transfers and withdraws. Never takes tokens from the caller, so a relayer can send it for any user.
-    function transact(uint256[8] calldata proof, Transaction calldata t) external {
+    function transact(bytes calldata proof, Transaction calldata t) external {
         if (t.amountIn != 0) revert UnexpectedDeposit();
         execute(proof, t);
     }
 
     /// Like `transact`, but takes `amountIn` tokens from the caller. The first call of all spends notes of value 0 under the root of the
     /// empty tree.
-    function deposit(uint256[8] calldata proof, Transaction calldata t) external {
+    function deposit(bytes calldata proof, Transaction calldata t) external {
         execute(proof, t);
     }
 
-    function execute(uint256[8] calldata proof, Transaction calldata t) private {
+    function execute(bytes calldata proof, Transaction calldata t) private {
         if (entered) revert Reentered();
         entered = true;
         check(t);
         spend(t.nullifiers[0]);
         spend(t.nullifiers[1]);
         uint256 pair = Poseidon2.hash(Poseidon2.constants(), t.commitments[0], t.commitments[1]);
-        verifier.verify(proof, t.root, pair, spendOf(t), contextOf(t));
+        uint256[] memory inputs = new uint256[](4);
+        inputs[0] = t.root;
+        inputs[1] = pair;
+        inputs[2] = spendOf(t);
+        inputs[3] = contextOf(t);
+        verifier.verify(proof, inputs);
         if (t.commitments[0] != EMPTY_NOTE || t.commitments[1] != EMPTY_NOTE) {
             (uint256 index, uint256 root) = insert(pair);
             emit Made(index, root, t.commitments, t.ciphertexts);

@@ -1,7 +1,7 @@
 //! Calls, errors and events of the contracts, as Rust types that `sol!` makes from solc's output in `out/`.
 //!
-//! [`Verifier`] has the errors and functions of every verifier. Its function `verify` is only for one public input; for other numbers of inputs
-//! see [`proof::solidity::calldata`].
+//! [`Verifier`] has the errors and functions of every verifier. For a call of `verify` with separate arguments, see
+//! [`proof::solidity::calldata`].
 
 #![allow(missing_docs)] // the Solidity sources document the declared items
 
@@ -12,6 +12,12 @@ sol! { #[sol(all_derives)] ShieldedToken, "out/ShieldedToken.json" }
 sol! { #[sol(all_derives)] Registry, "out/Registry.json" }
 sol! { #[sol(all_derives)] Membership, "out/Membership.json" }
 sol! { #[sol(all_derives)] Verifier, "out/Verifier1.json" }
+sol! {
+    #[sol(all_derives)]
+    interface IVerifier {
+        function verify(bytes calldata proof, uint256[] calldata publicInputs) external view;
+    }
+}
 sol! { #[sol(all_derives)] DemoToken, "out/DemoToken.json" }
 sol! { #[sol(all_derives)] HostileToken, "out/HostileToken.json" }
 sol! { #[sol(all_derives)] HostileRecipient, "out/HostileRecipient.json" }

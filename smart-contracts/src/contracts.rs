@@ -22,7 +22,9 @@ struct Compiled {
 }
 
 impl Artifact {
-    const fn new(json: &'static str) -> Self {
+    /// Wraps the content of a file that `compile.mjs` wrote. The other methods panic if `json` has another format.
+    #[must_use]
+    pub const fn new(json: &'static str) -> Self {
         Self { json }
     }
 
@@ -34,7 +36,7 @@ impl Artifact {
     ///
     /// # Panics
     ///
-    /// Never: the outputs are part of this crate, and a test reads each.
+    /// If the JSON is not from `compile.mjs`. A test reads each contract of this crate.
     #[must_use]
     pub fn creation_code(&self) -> Vec<u8> {
         hex::decode(self.compiled().creation).expect("solc writes hexadecimal digits")
@@ -42,12 +44,11 @@ impl Artifact {
 }
 
 /// Describes the data of a revert: the error's name, its arguments and its documentation, such as `TreeFull: The tree is full.` Returns the
-/// data as hexadecimal digits if none of the compiled contracts declares the error.
+/// data as hexadecimal digits if neither the contracts in `own` nor those of this crate declare the error.
 #[must_use]
-pub fn describe_revert(data: &[u8]) -> String {
-    let mut errors = ALL
-        .iter()
-        .flat_map(|(_, artifact)| artifact.compiled().errors);
+pub fn describe_revert(data: &[u8], own: &[Artifact]) -> String {
+    let artifacts = own.iter().chain(ALL.iter().map(|(_, artifact)| artifact));
+    let mut errors = artifacts.flat_map(|artifact| artifact.compiled().errors);
     let found = errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..4]));
     let Some((signature, meaning)) = found else {
         return format!("unknown error 0x{}", hex::encode(data));
@@ -80,6 +81,7 @@ artifacts! {
     SHIELDED_TOKEN = "ShieldedToken": "A pool for private transfers of a token.";
     REGISTRY = "Registry": "A registry of users, who log in with proofs.";
     MEMBERSHIP = "Membership": "A group whose members send signals with proofs.";
+    BOUNTY = "Bounty": "Rewards for secrets: the contract of new projects.";
     VERIFIER_1 = "Verifier1": "The template of a verifier with one public input.";
     VERIFIER_2 = "Verifier2": "The template of a verifier with two public inputs.";
     VERIFIER_3 = "Verifier3": "The template of a verifier with three public inputs.";

@@ -1,6 +1,6 @@
 //! Conversion of field elements and proofs to words of the EVM.
 
-use alloy_primitives::U256;
+use alloy_primitives::{Bytes, U256};
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use proof::solidity::proof_words;
@@ -21,8 +21,8 @@ pub fn number(word: U256) -> Fr {
 
 /// Converts a proof to the argument that the contracts expect.
 #[must_use]
-pub fn proof_argument(proof: &Proof) -> [U256; 8] {
-    proof_words(proof).map(U256::from_be_bytes)
+pub fn proof_argument(proof: &Proof) -> Bytes {
+    proof_words(proof).concat().into()
 }
 
 #[cfg(test)]

@@ -14,6 +14,8 @@ contract Verifier3 {
     error PrecompileFailed();
     /// The points of the proof are valid, but the proof is not valid for the public inputs.
     error ProofRejected();
+    /// The proof does not have 256 bytes, or the number of public inputs is wrong.
+    error WrongLength();
 
     /// The largest valid public input: r - 1.
     uint256 private constant LAST = 0x30644e72e131a029b85045b68181585d2833e84879b9709143e1f593f0000000;
@@ -109,6 +111,25 @@ contract Verifier3 {
             }
             return(0, 0)
         }
+    }
+
+    /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
+    function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
+        if (proof.length != 0x100 || publicInputs.length != 3) revert WrongLength();
+        bytes4 selector = bytes4(keccak256("verify(uint256[8],uint256,uint256,uint256)"));
+        assembly {
+            mstore(0, selector)
+            calldatacopy(4, proof.offset, 0x100)
+            calldatacopy(0x104, publicInputs.offset, mul(0x20, 3))
+            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, 3)), 0, 0) { return(0, 0) }
+            returndatacopy(0, 0, returndatasize())
+            revert(0, returndatasize())
+        }
+    }
+
+    /// Returns the number of public inputs.
+    function publicInputCount() external pure returns (uint256) {
+        return 3;
     }
 
     /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.

@@ -31,7 +31,7 @@ impl Scene {
         let scope = context(&(U256::from(CHAIN_ID), self.group, TOPIC).abi_encode());
         let inputs = [arbitrary(1), nullifier, scope, context(message)];
         Membership::signalCall {
-            proof: Prover::of(4).prove_words(&inputs),
+            proof: Prover::of(4).prove_bytes(&inputs),
             nullifier,
             topic: TOPIC,
             message: Bytes::from_static(message),

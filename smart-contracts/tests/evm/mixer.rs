@@ -69,7 +69,7 @@ impl Scene {
     ) -> Mixer::withdrawCall {
         let inputs = self.public_inputs(nullifier, recipient, relayer, fee);
         Mixer::withdrawCall {
-            proof: Prover::of(3).prove_words(&inputs),
+            proof: Prover::of(3).prove_bytes(&inputs),
             root: self.root,
             nullifierHash: nullifier,
             recipient,

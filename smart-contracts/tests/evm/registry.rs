@@ -1,6 +1,6 @@
 //! Tests of the registry of users: unique names, and logins through another contract.
 
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
 use smart_contracts::abi::{Registry, Verifier};
 use smart_contracts::chain::Chain;
@@ -43,7 +43,7 @@ impl Scene {
         nonce: u64,
         (purpose, action): (u8, B256),
         sender: Address,
-    ) -> [U256; 8] {
+    ) -> Bytes {
         let bound = (
             U256::from(CHAIN_ID),
             self.registry,
@@ -54,7 +54,7 @@ impl Scene {
             action,
             sender,
         );
-        Prover::of(2).prove_words(&[commitment, context(&bound.abi_encode())])
+        Prover::of(2).prove_bytes(&[commitment, context(&bound.abi_encode())])
     }
 
     pub(crate) fn login(&self, nonce: u64) -> Registry::loginCall {
@@ -136,5 +136,5 @@ fn reverts_are_described_by_name() {
     let outcome = scene.chain.call(BOB, scene.registry, U256::ZERO, &again);
     let error = outcome.map(drop).unwrap_err().to_string();
     assert_eq!(error, "UserTaken: The user name is already registered.");
-    assert_eq!(contracts::describe_revert(&[1]), "unknown error 0x01");
+    assert_eq!(contracts::describe_revert(&[1], &[]), "unknown error 0x01");
 }

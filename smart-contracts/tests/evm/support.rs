@@ -5,7 +5,7 @@
 
 use std::sync::OnceLock;
 
-use alloy_primitives::{Address, B256, U256, address};
+use alloy_primitives::{Address, B256, Bytes, U256, address};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_bn254::Fr;
 use ark_ec::CurveGroup;
@@ -128,6 +128,10 @@ impl Prover {
     }
 
     pub(crate) fn prove_words(&self, inputs: &[U256]) -> [U256; 8] {
+        proof::solidity::proof_words(&self.prove(inputs)).map(U256::from_be_bytes)
+    }
+
+    pub(crate) fn prove_bytes(&self, inputs: &[U256]) -> Bytes {
         proof_argument(&self.prove(inputs))
     }
 

@@ -115,7 +115,7 @@ impl Scene {
     }
 
     fn call(&self, t: &Transaction) -> transactCall {
-        let proof = Prover::of(4).prove_words(&self.public_inputs(t));
+        let proof = Prover::of(4).prove_bytes(&self.public_inputs(t));
         transactCall {
             proof,
             t: t.clone(),

@@ -7,13 +7,12 @@ use ark_ff::{BigInteger, PrimeField};
 use proof::key::{Element, KeyError, Origin};
 use proof::solidity::{self, ExportError};
 use proof::verify::Proof;
-use smart_contracts::abi::Verifier;
+use smart_contracts::abi::{IVerifier, Verifier};
 use smart_contracts::chain::{CallError, Chain, Receipt};
 use smart_contracts::verifier::{MAX_INPUTS, VerifierError, creation_code};
 
 use crate::support::{
-    ALICE, Prover, arbitrary, arbitrary_inputs, assert_reverts, new_chain, number, order,
-    proof_argument, view,
+    ALICE, Prover, arbitrary, arbitrary_inputs, assert_reverts, new_chain, number, order, view,
 };
 
 /// Calls `verify` with the words of `proof` and `inputs`, which may be invalid.
@@ -36,6 +35,10 @@ fn call(
     chain.send(ALICE, verifier, U256::ZERO, data.into())
 }
 
+fn words_of(proof: &Proof) -> [U256; 8] {
+    solidity::proof_words(proof).map(U256::from_be_bytes)
+}
+
 fn q() -> U256 {
     U256::from_be_slice(&Fq::MODULUS.to_bytes_be())
 }
@@ -54,6 +57,34 @@ fn valid_proof_is_accepted_within_documented_gas() {
             "{n}: {} of {promised}",
             receipt.execution_gas
         );
+    }
+}
+
+#[test]
+fn generic_interface_accepts_only_a_valid_proof_of_exact_length() {
+    for count in 1..=MAX_INPUTS {
+        let (mut chain, prover, inputs) = (new_chain(), Prover::of(count), arbitrary_inputs(count));
+        let verifier = prover.deploy(&mut chain);
+        let verify = |proof: &[u8], inputs: &[U256]| {
+            let call = IVerifier::verifyCall {
+                proof: proof.to_vec().into(),
+                publicInputs: inputs.to_vec(),
+            };
+            chain.view(ALICE, verifier, &call).map(drop)
+        };
+        let proof = prover.prove_bytes(&inputs);
+        verify(&proof, &inputs).unwrap();
+        let mut changed = inputs.clone();
+        changed[count - 1] += U256::ONE;
+        assert_reverts(verify(&proof, &changed), &Verifier::ProofRejected);
+        for outcome in [
+            verify(&proof[..255], &inputs),
+            verify(&[&proof[..], &[0]].concat(), &inputs),
+            verify(&proof, &inputs[1..]),
+            verify(&proof, &[&inputs[..], &[U256::ZERO]].concat()),
+        ] {
+            assert_reverts(outcome, &Verifier::WrongLength);
+        }
     }
 }
 
@@ -105,9 +136,9 @@ fn changed_or_malformed_proof_is_rejected() {
     let (mut chain, prover, inputs) = (new_chain(), Prover::of(2), arbitrary_inputs(2));
     let verifier = prover.deploy(&mut chain);
     let proof = prover.prove(&inputs);
-    let words = proof_argument(&proof);
+    let words = words_of(&proof);
     for (a, c) in [(proof.c, proof.a), (-proof.a, proof.c), (proof.a, -proof.c)] {
-        let words = proof_argument(&Proof { a, c, ..proof });
+        let words = words_of(&Proof { a, c, ..proof });
         let outcome = call(&mut chain, verifier, &words, &inputs);
         assert_reverts(outcome, &Verifier::ProofRejected);
     }
@@ -138,7 +169,7 @@ fn curve_point_outside_subgroup_is_refused_on_chain() {
     let b = points.find(|b| !b.is_in_correct_subgroup_assuming_on_curve());
     let b = b.unwrap();
     assert!(b.is_on_curve());
-    let words = proof_argument(&Proof {
+    let words = words_of(&Proof {
         b,
         ..prover.prove(&inputs)
     });
@@ -153,7 +184,7 @@ fn rerandomised_proof_is_different_and_valid() {
     let proof = prover.prove(&inputs);
     let other = prover.rerandomize(&proof);
     assert!(proof.a != other.a && proof.b != other.b && proof.c != other.c);
-    call(&mut chain, verifier, &proof_argument(&other), &inputs).unwrap();
+    call(&mut chain, verifier, &words_of(&other), &inputs).unwrap();
 }
 
 #[test]

@@ -21,7 +21,7 @@
 
 use std::marker::PhantomData;
 
-use alloy_primitives::{Address, U256};
+use alloy_primitives::{Address, Bytes, U256};
 use alloy_sol_types::{SolError, SolValue};
 use proof::circuit::R1csCircuit;
 use proof::key::Origin;
@@ -99,7 +99,7 @@ impl<S: R1csCircuit> ContractFixture<S> {
     ///
     /// If the input is refused.
     #[must_use]
-    pub fn prove(&self, public: &S::Public, private: &S::Private) -> [U256; 8] {
+    pub fn prove(&self, public: &S::Public, private: &S::Private) -> Bytes {
         proof_argument(&crate::prove::<S>(&self.prover, public, private))
     }
 }

@@ -91,6 +91,9 @@ pub(crate) enum Command {
         /// Name of one application, as in `zk-prove list`. Default: all
         app: Option<String>,
     },
+    /// Create a Rust project for a statement of your own: circuit, tests with attacks, contract and commands
+    #[command(after_help = crate::commands::new::EXAMPLES)]
+    New(crate::commands::new::Arguments),
     #[command(flatten)]
     Application(crate::applications::ApplicationCommand),
 }

@@ -17,6 +17,14 @@ use tempfile::TempDir;
 
 #[path = "cli/devnet.rs"]
 mod devnet;
+#[path = "cli/new.rs"]
+mod new;
+#[allow(
+    unreachable_pub,
+    reason = "the template is the library of a new project"
+)]
+#[path = "../template/src/lib.rs"]
+mod template;
 
 /// An account of the local chain.
 const ACCOUNT: &str = "0x00000000000000000000000000000000000000b0";

@@ -19,7 +19,7 @@ use program::{CheckedKeyCache, Circuit, KeyDirectory};
 use proof::circuit::R1csCircuit;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain, Receipt};
-use smart_contracts::contracts::Artifact;
+use smart_contracts::contracts::{Artifact, describe_revert};
 use smart_contracts::verifier;
 use storage::Engine;
 use storage::kvs::{LogEngine, Options};
@@ -41,6 +41,8 @@ pub struct Devnet {
     chain: Chain,
     checked_keys: CheckedKeyCache,
     stores: Stores,
+    /// The contracts that the command uses, for the names of their errors.
+    artifacts: Vec<Artifact>,
     /// True after a transaction of [`Self::submit`] is on the chain.
     took_effect: bool,
     /// A lock that is held while the program runs. Without it, two programs could overwrite each other's chain.
@@ -79,6 +81,7 @@ impl Devnet {
             chain,
             checked_keys,
             stores: Stores::new(directory, store),
+            artifacts: Vec::new(),
             took_effect: false,
             _lock: lock,
         })
@@ -167,7 +170,7 @@ impl Devnet {
         }
         self.chain
             .call(from, to, value, call)
-            .map_err(|error| rejected(&error))
+            .map_err(|error| self.rejected(&error))
     }
 
     /// Opens the store of an application's public data: in the devnet's directory, or at the location that the user chose. Other programs
@@ -268,6 +271,7 @@ impl Devnet {
         artifact: Artifact,
         arguments: &impl SolValue,
     ) -> Result<Address> {
+        self.artifacts.push(artifact);
         match self.chain.named(name) {
             Some(address) => Ok(address),
             None => self.deploy(name, &artifact.creation_code(), &arguments.abi_encode()),
@@ -276,17 +280,19 @@ impl Devnet {
 
     fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
         let receipt = self.chain.deploy(OPERATOR, code, arguments);
-        let address = receipt.map_err(|error| rejected(&error))?.created;
+        let address = receipt.map_err(|error| self.rejected(&error))?.created;
         self.chain.set_name(name, address);
         self.chain.save(&self.directory)?;
         Ok(address)
     }
-}
 
-fn rejected(error: &CallError) -> Error {
-    Error::new(format_args!(
-        "the contract rejected the transaction: {error}"
-    ))
+    fn rejected(&self, error: &CallError) -> Error {
+        let reason = match error {
+            CallError::Reverted { data, .. } => describe_revert(data, &self.artifacts),
+            other => other.to_string(),
+        };
+        Error::new(format!("the contract rejected the transaction: {reason}"))
+    }
 }
 
 fn verifier_name<S: R1csCircuit>() -> String {

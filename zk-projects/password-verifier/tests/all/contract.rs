@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::{Address, B256, U256};
+use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
 use gadgets::context::abi_encode_address;
@@ -54,7 +54,7 @@ fn scene() -> Scene {
 
 impl Scene {
     /// Returns Ann's proof for an action that Alice's account will send.
-    fn prove(&self, nonce: u64, action: Action) -> [U256; 8] {
+    fn prove(&self, nonce: u64, action: Action) -> Bytes {
         let challenge = Challenge {
             chain_id: CHAIN_ID,
             contract: self.contract.into_array(),

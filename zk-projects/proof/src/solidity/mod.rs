@@ -80,7 +80,8 @@ pub fn origin_word(origin: Origin) -> Word {
 /// The interface of a verifier contract.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Abi {
-    /// `verify(proof, inputs...)`, which reverts unless the proof is valid.
+    /// `verify(proof, inputs...)`, which reverts unless the proof is valid. The contract also implements `IVerifier` of `smart-contracts`:
+    /// `verify(bytes proof, uint256[] publicInputs)`.
     Reverting,
     /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs. The caller must check the result.
     Snarkjs,
@@ -221,21 +222,25 @@ pub fn calldata(proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
 /// Returns the data of a call, as [`calldata`] does, for the given interface. Only the selector differs.
 #[must_use]
 pub fn calldata_as(abi: Abi, proof: &Proof, inputs: &[Fr]) -> Vec<u8> {
+    let mut data = Keccak256::digest(signature(abi, inputs.len()))[..4].to_vec();
+    data.extend(proof_words(proof).concat());
+    for input in inputs {
+        data.extend(input.into_bigint().to_bytes_be());
+    }
+    data
+}
+
+/// Returns the signature of the function that verifies a proof with `inputs` public inputs.
+fn signature(abi: Abi, inputs: usize) -> String {
     let snarkjs = "verifyProof(uint256[2],uint256[2][2],uint256[2]";
-    let signature = match (abi, inputs.len()) {
+    match (abi, inputs) {
         (Abi::Snarkjs, 0) => format!("{snarkjs})"),
         (Abi::Snarkjs, count) => format!("{snarkjs},uint256[{count}])"),
         (Abi::Reverting, count) if count > MAX_NAMED => {
             format!("verify(uint256[8],uint256[{count}])")
         }
         (Abi::Reverting, count) => format!("verify(uint256[8]{})", ",uint256".repeat(count)),
-    };
-    let mut data = Keccak256::digest(signature)[..4].to_vec();
-    data.extend(proof_words(proof).concat());
-    for input in inputs {
-        data.extend(input.into_bigint().to_bytes_be());
     }
-    data
 }
 
 fn to_words(bytes: &[u8]) -> Vec<Word> {

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use ark_bn254::{Fq, Fr};
 use ark_ff::{BigInteger, Field, PrimeField};
 
-use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word};
+use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word, signature};
 
 /// Names of the contract's constants for alpha, beta, gamma and delta.
 const FIXED: [&str; FIXED_WORDS - 2] = [
@@ -21,7 +21,7 @@ contract create create2 default define delegatecall delete div do else emit enum
 extcodesize fallback false final fixed for from function gas gaslimit gasprice global gt hex if immutable implements import in \
 indexed inline interface internal invalid is iszero keccak256 keyHash layout leave length let library lt macro mapping match mcopy memory mload mod modifier \
 msize mstore mstore8 mul mulmod mutable new not null number of ok or origin override partial payable pop pragma prevrandao private \
-promise proof public pure receive reference relocatable require return returndatacopy returndatasize returns revert sar sdiv sealed \
+promise proof public publicInputCount pure receive reference relocatable require return returndatacopy returndatasize returns revert sar sdiv sealed \
 selfbalance selfdestruct setup sgt shl shr signextend sizeof sload slt smod sstore static staticcall stop storage string struct sub super \
 supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify view virtual while xor \
 int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4";
@@ -63,6 +63,9 @@ pub(super) fn render(
         .replace("{function}", interface.function)
         .replace("{proof}", interface.proof)
         .replace("{verdict}", interface.verdict)
+        .replace("{generic}", interface.generic)
+        .replace("{count}", &names.len().to_string())
+        .replace("{signature}", &signature(abi, names.len()))
         .replace("{contract}", &contract_name(contract)?)
         .replace("{last}", &hex(&bytes((-Fr::ONE).into_bigint())))
         .replace("{q}", &hex(&bytes(Fq::MODULUS)))
@@ -260,6 +263,8 @@ struct Interface {
     not_in_field: &'static str,
     /// Code that ends the call after the pairing.
     verdict: &'static str,
+    /// The functions of `IVerifier`, whose signatures do not depend on the key.
+    generic: &'static str,
 }
 
 const REVERTING: Interface = Interface {
@@ -272,6 +277,8 @@ const REVERTING: Interface = Interface {
     error PrecompileFailed();
     /// The points of the proof are valid, but the proof is not valid for the public inputs.
     error ProofRejected();
+    /// The proof does not have 256 bytes, or the number of public inputs is wrong.
+    error WrongLength();
 
 ",
     selectors: "    /// Selectors of the errors, padded to 32 bytes.
@@ -294,6 +301,26 @@ const REVERTING: Interface = Interface {
                 revert(0, 4)
             }
             return(0, 0)
+",
+    generic: "
+    /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
+    function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
+        if (proof.length != 0x100 || publicInputs.length != {count}) revert WrongLength();
+        bytes4 selector = bytes4(keccak256(\"{signature}\"));
+        assembly {
+            mstore(0, selector)
+            calldatacopy(4, proof.offset, 0x100)
+            calldatacopy(0x104, publicInputs.offset, mul(0x20, {count}))
+            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, {count})), 0, 0) { return(0, 0) }
+            returndatacopy(0, 0, returndatasize())
+            revert(0, returndatasize())
+        }
+    }
+
+    /// Returns the number of public inputs.
+    function publicInputCount() external pure returns (uint256) {
+        return {count};
+    }
 ",
 };
 
@@ -318,6 +345,7 @@ const SNARKJS: Interface = Interface {
             mstore(0, and(and(ok, eq(returndatasize(), 0x20)), eq(mload(0), 1)))
             return(0, 0x20)
 ",
+    generic: "",
 };
 
 const TEMPLATE: &str = "\
@@ -364,7 +392,7 @@ contract {contract} {
             ok := and(ok, staticcall(gas(), 8, 0, 0x300, 0, 0x20))
 {verdict}        }
     }
-
+{generic}
     /// Returns the Keccak-256 hash of the key: of alpha, beta, gamma, delta and all IC points.
     function keyHash() external pure returns (bytes32) {
 {load}        assembly {

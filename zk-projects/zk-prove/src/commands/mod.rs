@@ -6,6 +6,7 @@ mod circuit;
 mod export;
 mod files;
 mod inspect;
+pub(crate) mod new;
 mod statement;
 
 use std::path::{Path, PathBuf};
@@ -58,6 +59,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => files::run(command, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
+        Command::New(arguments) => new::run(&arguments, output),
         Command::Application(command) => command.run(remembered(), output),
     }
 }
