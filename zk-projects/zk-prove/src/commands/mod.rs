@@ -1,21 +1,21 @@
 //! Runs the commands.
 
-mod applications;
 mod audit;
 mod ceremony;
 mod circuit;
 mod export;
 mod files;
 mod inspect;
+pub(crate) mod new;
 mod statement;
 
 use std::path::{Path, PathBuf};
 
+use devnet::milliseconds;
 use program::CheckedKeyCache;
 use proof::files::json;
 use proof::verify::Proof;
 
-use crate::apps::milliseconds;
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
 use crate::formats::{read_proof, read_public};
@@ -59,10 +59,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => files::run(command, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
-        Command::Mixer(command) => applications::mixer(command, output),
-        Command::Password(command) => applications::password(&command, output),
-        Command::Merkle(command) => applications::merkle(command, output),
-        Command::Token(command) => applications::token(command, output),
+        Command::New(arguments) => new::run(&arguments, output),
+        Command::Application(command) => command.run(remembered(), output),
     }
 }
 
