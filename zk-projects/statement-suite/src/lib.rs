@@ -310,7 +310,7 @@ pub fn inputs_determine_every_wire<S: Statement>(computed: &[&str]) {
         Some(&wires),
     )
     .expect("the sample satisfies the constraints");
-    assert!(report.is_clean(), "{report}");
+    assert!(report.is_clean() && report.notes.is_empty(), "{report}");
     assert_eq!(report.local_search, LocalSearch::NoneFound);
     let names: Vec<&str> = report
         .computed

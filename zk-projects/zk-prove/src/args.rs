@@ -92,17 +92,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Export(Export),
     /// Search a circuit for underconstrained signals, which let a prover cheat
-    Audit {
-        /// Name of the statement, as in `zk-prove list`; or use --r1cs
-        #[arg(required_unless_present = "r1cs")]
-        app: Option<String>,
-        /// Constraints of any circuit, a .r1cs file
-        #[arg(long, value_name = "FILE", conflicts_with = "app")]
-        r1cs: Option<PathBuf>,
-        /// Valid witness; the audit also searches for other witnesses near it
-        #[arg(long, value_name = "FILE", requires = "r1cs")]
-        wtns: Option<PathBuf>,
-    },
+    Audit(crate::commands::audit::Audit),
     /// Show the content of a file: .r1cs, .wtns, .zkey, .ptau, proof, public inputs or verification key
     Inspect {
         /// File to read

@@ -51,8 +51,8 @@ pub(super) fn examine(system: &System, unique: &Unique, factor: &Lc, constraints
     });
     let is_harmless = |wire: &&u32| {
         let uses = &system.uses[**wire as usize];
-        let is_output = **wire < system.inputs.start;
-        !is_output
+        let is_hint = **wire >= system.inputs.end;
+        is_hint
             && uses
                 .iter()
                 .all(|(index, places)| constraints.contains(index) && !places.c)

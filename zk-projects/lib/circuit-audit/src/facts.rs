@@ -1,7 +1,8 @@
 //! Derives facts that hold for every valid witness: upper bounds of wires, and linear combinations that are never zero.
 //!
 //! A wire with the bound 1 is a bit. Bounds follow from `wire (wire - 1) = 0`, from a product of bits, from a sum of weighted bits below
-//! the field modulus r, and so on until nothing changes: each constraint bounds the last of its wires that has no bound.
+//! the field modulus r, and so on until nothing changes: each constraint bounds the last of its wires that has no bound. A
+//! linear relation can also lower a bound, as the comparison `x < 7` does for a number of three bits.
 
 use std::collections::{HashSet, VecDeque};
 
@@ -9,16 +10,62 @@ use ark_bn254::Fr;
 use ark_ff::{Field, One, PrimeField, Zero};
 use num_bigint::{BigInt, BigUint, Sign};
 
-use super::system::{Lc, Relation, System, coefficient, constant, monic};
+use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic, ratio, scaled};
 
 /// Maximum number of bits in a constraint for a brute-force search for a wire's upper bound.
 const TRIED_BITS: usize = 4;
+/// Largest number of times that the bound of a wire is lowered, and of wires that one relation lowers. The limit keeps the time linear.
+const MAX_LOWERED: usize = 4;
 
 /// The known upper bounds of wires, and the linear combinations that are known to be nonzero.
 #[derive(Debug)]
 pub(super) struct Facts {
     bounds: Vec<Option<BigUint>>,
     nonzero: HashSet<Lc>,
+    pub(super) zero_tests: Vec<ZeroTest>,
+}
+
+/// Two products with a common factor, such as `x * result = 0` and `x * inverse = 1 - result`.
+///
+/// If `x` is not zero, the first product allows one value for the result. If `x` is zero, the second allows one. So the result has one of
+/// two values, whatever is known about `x`.
+#[derive(Debug)]
+pub(super) struct ZeroTest {
+    pub(super) result: u32,
+    pub(super) inverse: Option<u32>,
+    pub(super) relations: [u32; 2],
+    /// The greater of the result's two values.
+    bound: Fr,
+}
+
+fn zero_tests(system: &System) -> Vec<ZeroTest> {
+    let root = |lc: &Lc| match *lc.as_slice() {
+        [(wire, _)] if wire != 0 => Some((wire, Fr::zero())),
+        [(0, offset), (wire, k)] => Some((wire, -offset * inverse(k))),
+        _ => None,
+    };
+    let test = |first: u32, x: &Lc, other: &Lc| {
+        let (result, if_not_zero) = root(other)?;
+        system.relations_of(result).find_map(|(second, relation)| {
+            let (a, b, c) = relation.parts();
+            let (_, if_zero) = root(c).filter(|(wire, _)| *wire == result)?;
+            let hint = ratio(a, x).map(|_| b).or_else(|| ratio(b, x).map(|_| a))?;
+            Some(ZeroTest {
+                result,
+                inverse: root(hint).map(|(wire, _)| wire),
+                relations: [first, second],
+                bound: if_zero.max(if_not_zero),
+            })
+        })
+    };
+    let relations = (0..).zip(&system.relations);
+    let tests = relations.filter_map(|(index, relation)| match relation {
+        Relation::Product { a, b, c } if c.is_empty() => {
+            test(index, a, b).or_else(|| test(index, b, a))
+        }
+        _ => None,
+    });
+    tests.collect()
 }
 
 impl Facts {
@@ -28,7 +75,11 @@ impl Facts {
         let mut facts = Self {
             bounds: vec![None; system.wires as usize],
             nonzero: HashSet::new(),
+            zero_tests: zero_tests(system),
         };
+        for test in &facts.zero_tests {
+            facts.bounds[test.result as usize] = Some(test.bound.into());
+        }
         for (wire, bound) in given {
             facts.bounds[wire as usize] = Some(bound);
         }
@@ -58,22 +109,55 @@ impl Facts {
             .zip(&system.relations)
             .map(|(index, _)| index)
             .collect();
+        let mut is_queued = vec![true; system.relations.len()];
+        let mut lowered = vec![0; system.wires as usize];
         while let Some(index) = queue.pop_front() {
-            if unbounded[index as usize] != 1 {
-                continue;
-            }
+            is_queued[index as usize] = false;
             let relation = &system.relations[index as usize];
-            let Some((wire, bound)) = self.bound_of_last(relation) else {
+            let found = match unbounded[index as usize] {
+                0 => self.lower_bound(relation, |wire| lowered[wire as usize] < MAX_LOWERED),
+                1 => self.bound_of_last(relation),
+                _ => None,
+            };
+            let Some((wire, bound)) = found else {
                 continue;
             };
-            self.bounds[wire as usize] = Some(bound);
+            let is_new = self.bounds[wire as usize].replace(bound).is_none();
+            lowered[wire as usize] += usize::from(!is_new);
             for &(user, _) in &system.uses[wire as usize] {
-                unbounded[user as usize] -= 1;
-                if unbounded[user as usize] == 1 {
+                unbounded[user as usize] -= usize::from(is_new);
+                if !std::mem::replace(&mut is_queued[user as usize], true) {
                     queue.push_back(user);
                 }
             }
         }
+    }
+
+    /// Returns a wire of a linear relation for which the bounds of the other wires give a smaller bound.
+    ///
+    /// Modulo r, the wire equals an integer in `low..=high`. If the difference between the two is always less than r in magnitude, they
+    /// are the same integer, even if `low` is negative.
+    fn lower_bound(
+        &self,
+        relation: &Relation,
+        may_change: impl Fn(u32) -> bool,
+    ) -> Option<(u32, BigUint)> {
+        let Relation::Linear(lc) = relation else {
+            return None;
+        };
+        let wires = lc.iter().map(|(wire, _)| *wire);
+        let numbers = wires.filter(|wire| *wire != 0 && !self.is_bit(*wire) && may_change(*wire));
+        numbers.take(MAX_LOWERED).find_map(|wire| {
+            let old = BigInt::from(self.bound(wire)?.clone());
+            let (low, high) = self.solved(relation, wire)?;
+            let bound = high.to_biguint()?;
+            (high < old && old - low < modulus()).then_some((wire, bound))
+        })
+    }
+
+    /// Records linear combinations that are not zero in any witness.
+    pub(super) fn add_nonzero(&mut self, combinations: &[Lc]) {
+        self.nonzero.extend(combinations.iter().map(monic));
     }
 
     /// Returns the upper bound of the wire as an integer, or `None` if no bound is known.
@@ -100,7 +184,7 @@ impl Facts {
     }
 
     /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no bound.
-    fn interval<'a>(&self, terms: impl Iterator<Item = &'a (u32, Fr)>) -> Option<(BigInt, BigInt)> {
+    pub(super) fn interval<'a>(&self, terms: impl Iterator<Item = &'a (u32, Fr)>) -> Option<(BigInt, BigInt)> {
         let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
         for &(wire, coefficient) in terms {
             let weight = signed(coefficient);
@@ -140,20 +224,21 @@ impl Facts {
 
     /// Computes the upper bound of a wire from the bounds of the other wires. Returns `None` if the wire could be negative or
     /// reach the field modulus r.
+    fn bound_by_interval(&self, relation: &Relation, wire: u32) -> Option<BigUint> {
+        let (low, high) = self.solved(relation, wire)?;
+        (low >= BigInt::zero() && high < modulus()).then(|| high.magnitude().clone())
+    }
+
+    /// Returns an interval with an integer that equals the wire modulo r.
     ///
     /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient, and `rest` is the sum of the other
-    /// terms. The bound follows from `wire = (a * b - rest) / k`, evaluated over the integers.
-    fn bound_by_interval(&self, relation: &Relation, wire: u32) -> Option<BigUint> {
-        let zero = Vec::new();
-        let (a, b, c) = match relation {
-            Relation::Linear(lc) => (&zero, &zero, lc),
-            Relation::Product { a, b, c } => (a, b, c),
-        };
+    /// terms. The interval follows from `wire = (a * b - rest) / k`, evaluated over the integers.
+    fn solved(&self, relation: &Relation, wire: u32) -> Option<(BigInt, BigInt)> {
+        let (a, b, c) = relation.parts();
         if !coefficient(a, wire).is_zero() || !coefficient(b, wire).is_zero() {
             return None;
         }
-        let k = coefficient(c, wire).inverse()?;
-        let scaled = |lc: &Lc, k: Fr| -> Lc { lc.iter().map(|&(w, x)| (w, x * k)).collect() };
+        let k = inverse(coefficient(c, wire));
         let rest: Lc = scaled(c, -k);
         let (low, high) = self.interval(rest.iter().filter(|(w, _)| *w != wire))?;
         let (a_low, a_high) = self.interval(scaled(a, k).iter())?;
@@ -164,10 +249,13 @@ impl Facts {
             &a_high * &b_low,
             &a_high * &b_high,
         ];
-        let low = low + products.iter().min()?;
-        let high = high + products.iter().max()?;
-        (low >= BigInt::zero() && high < modulus()).then(|| high.magnitude().clone())
+        Some((low + products.iter().min()?, high + products.iter().max()?))
     }
+}
+
+/// Returns whether `low..=high` contains a multiple of the positive number `of`.
+pub(super) fn has_multiple(low: &BigInt, high: &BigInt, of: &BigInt) -> bool {
+    high - (high % of + of) % of >= *low
 }
 
 /// Returns the integer nearest to zero that is equal to the number modulo r.
@@ -187,7 +275,7 @@ pub(super) fn modulus() -> BigInt {
 
 /// Returns the relation as a polynomial in one wire: its constant, linear and quadratic coefficient. `at` gives the values of the other
 /// wires.
-fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> [Fr; 3] {
+pub(super) fn polynomial(relation: &Relation, wire: u32, at: impl Fn(u32) -> Fr) -> [Fr; 3] {
     let split = |lc: &Lc| {
         let rest = lc.iter().filter(|(w, _)| *w != wire);
         let rest: Fr = rest

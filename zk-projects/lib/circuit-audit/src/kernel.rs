@@ -4,8 +4,8 @@
 //!
 //! With the inputs fixed, a small change `v` of the other wires keeps the constraint `(A.w)(B.w) = C.w` to first order exactly if
 //! `(A.w)(B.v) + (B.w)(A.v) - C.v = 0`. These equations are the Jacobian; each vector of its kernel is such a direction. If moreover
-//! `(A.v)(B.v) = 0` in every constraint, `w + t v` is another witness for every number `t`: the freedom is *exact*. Otherwise it may end at
-//! first order, as in `x^2 = 0`.
+//! `(A.v)(B.v) = 0` in every constraint, `w + v` is another witness. Otherwise the freedom may end at first order, as in `x^2 = 0`, so
+//! the caller checks `w + v`.
 //!
 //! Most wires are decided by rows with one remaining wire, as in the propagation of uniqueness. Gaussian elimination, shortest row first,
 //! handles the rest. Its work is limited; if the limit is reached, the result is unknown.
@@ -22,14 +22,8 @@ const MAX_VECTORS: usize = 16;
 /// Largest number of multiplications in one Gaussian elimination. They take a few seconds.
 const MAX_WORK: usize = 100_000_000;
 
-/// A vector of the Jacobian's kernel: a direction in which wires can change although the inputs are fixed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Direction {
-    /// The wires whose values change, ascending.
-    pub(super) wires: Vec<u32>,
-    /// True if adding any multiple of the vector gives another witness.
-    pub(super) is_exact: bool,
-}
+/// A vector of the Jacobian's kernel: the change of each wire that changes.
+pub(super) type Direction = BTreeMap<u32, Fr>;
 
 /// Returns up to [`MAX_VECTORS`] basis vectors of the Jacobian's kernel, in which only the wires that `is_open` accepts can change. Returns
 /// `None` if this takes too much work.
@@ -47,7 +41,7 @@ pub(super) fn directions(
     let (pivots, _) = eliminate(rows)?;
     let pivot_wires: BTreeSet<u32> = pivots.iter().map(|(wire, _)| *wire).collect();
     let free = open.difference(&pivot_wires).take(MAX_VECTORS);
-    Some(free.map(|wire| direction(system, *wire, &pivots)).collect())
+    Some(free.map(|wire| direction(*wire, &pivots)).collect())
 }
 
 /// Returns the indexes of the relations that are redundant near the witness: to first order, they follow from the other relations. Here the
@@ -208,7 +202,7 @@ fn eliminate(rows: Vec<Lc>) -> Option<(Vec<Pivot>, Vec<usize>)> {
 }
 
 /// Returns the vector of the kernel in which the wire `free` changes by one, and all other wires that are not pivots stay the same.
-fn direction(system: &System, free: u32, pivots: &[(u32, Lc)]) -> Direction {
+fn direction(free: u32, pivots: &[(u32, Lc)]) -> Direction {
     let mut vector = BTreeMap::from([(free, Fr::one())]);
     let at = |vector: &BTreeMap<u32, Fr>, wire: u32| vector.get(&wire).copied().unwrap_or_default();
     for (pivot, row) in pivots.iter().rev() {
@@ -219,13 +213,5 @@ fn direction(system: &System, free: u32, pivots: &[(u32, Lc)]) -> Direction {
             vector.insert(*pivot, -rest / k);
         }
     }
-    let value = |lc: &Lc| -> Fr { lc.iter().map(|&(wire, k)| k * at(&vector, wire)).sum() };
-    let is_exact = system.relations.iter().all(|relation| match relation {
-        Relation::Linear(_) => true,
-        Relation::Product { a, b, .. } => value(a).is_zero() || value(b).is_zero(),
-    });
-    Direction {
-        wires: vector.into_keys().collect(),
-        is_exact,
-    }
+    vector
 }

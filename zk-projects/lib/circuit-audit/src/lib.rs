@@ -4,13 +4,17 @@
 //! If not, the prover can choose a value that the circuit's author wanted to determine: a signal that is assigned but not constrained, a
 //! division whose hint is not checked, a bit decomposition with two solutions (bug classes Z8 and Z9 in `docs/security.md`). In addition,
 //! `lints` search for faults that uniqueness cannot show: selectors that are not bits (Z7), public inputs that no constraint uses (Z11),
-//! ranges that are not enforced.
+//! ranges that are not enforced, comparisons that are misused.
 //!
 //! After [Picus] (Pailoor et al., *Automated Detection of Under-Constrained Circuits*, PLDI 2023, section 4) and [Ecne] (Wang, 2022),
-//! without their SMT solver: propagation by rules (`unique`), then the kernel of the Jacobian at a witness (`kernel`).
+//! without their SMT solver: propagation by rules (`unique`), then a search for a second witness (`search`) at the places where the rules
+//! stop (`gaps`).
 //!
 //! The audit guarantees that [`Verdict::FullyConstrained`] holds for every value of the inputs, except for hints that are multiplied by
-//! zero (`cases`). An undecided wire can still be correct. A fully constrained circuit can still be wrong: if no constraint compares the
+//! zero (`cases`). [`Verdict::Underconstrained`] needs a second witness that satisfies every constraint, or a wire without constraints. An
+//! undecided wire can still be correct.
+//!
+//! A fully constrained circuit can still be wrong: if no constraint compares the
 //! computed root with the public root, every wire is still unique. `docs/zk-audit.md` lists what the audit cannot find.
 //!
 //! ```text
@@ -22,12 +26,23 @@
 //! [Ecne]: https://github.com/franklynwang/EcneProject
 
 mod cases;
+mod comparisons;
+mod curve;
 mod digits;
 mod facts;
+mod gaps;
 mod kernel;
 mod lints;
+mod names;
+mod quotient;
+mod remainder;
 mod report;
+mod residues;
+mod search;
+mod simplify;
+mod solver;
 mod system;
+mod tables;
 mod unique;
 mod wide;
 
@@ -36,11 +51,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use ark_bn254::Fr;
 use num_bigint::BigUint;
 
-pub use self::report::{Finding, FindingKind, LocalSearch, Report, Verdict};
+pub use self::names::{NamesError, read_names};
+pub use self::report::{
+    Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
+};
 
 use self::facts::Facts;
+use self::gaps::Gaps;
+use self::search::Search;
 use self::system::System;
-use self::unique::Unique;
+use self::tables::Tables;
+use self::unique::{Spread, Unique};
 use proof::r1cs::R1cs;
 use proof::statement::{Range, Statement};
 
@@ -55,6 +76,9 @@ pub struct AuditOptions {
     /// Public inputs that the private inputs must determine, such as a nullifier. If the constraints do not determine one of these inputs,
     /// the audit reports it.
     pub computed: BTreeSet<u32>,
+    /// Number of private inputs of the source that have no wire, because the compiler removed them. A second witness may then belong to
+    /// other values of these inputs, so the audit does not report it as a fault.
+    pub removed_inputs: u32,
 }
 
 impl AuditOptions {
@@ -72,7 +96,7 @@ impl AuditOptions {
                     Range::Bits(bits) => Some((wire, bits)),
                 })
                 .collect(),
-            computed: BTreeSet::new(),
+            ..Self::default()
         }
     }
 }
@@ -99,7 +123,7 @@ pub enum AuditError {
     },
 }
 
-/// Audits a constraint system. With a witness, it also searches for other witnesses nearby. A witness contains the values of all wires. The
+/// Audits a constraint system. With a witness, it also searches for a second witness. A witness contains the values of all wires. The
 /// first wire is the constant 1.
 ///
 /// # Errors
@@ -110,49 +134,130 @@ pub fn audit(
     scope: &AuditOptions,
     witness: Option<&[Fr]>,
 ) -> Result<Report, AuditError> {
-    let system = System::new(r1cs, scope)?;
+    let original = System::new(r1cs, scope)?;
     if let Some(witness) = witness {
         check_witness(r1cs, witness)?;
     }
-    let own_facts = Facts::new(&system, std::iter::empty());
-    let facts = Facts::new(&system, given(&system, scope, &own_facts));
-    let chains = wide::chains(&system, &facts);
-    let unique = Unique::new(&system, &facts, &chains, system.inputs.clone());
-    let private = system.public_inputs.end..system.inputs.end;
-    let by_private = Unique::new(&system, &facts, &chains, private);
-    let computed = system
-        .public_inputs
-        .clone()
-        .filter(|wire| by_private.is_known(*wire))
-        .collect();
+    let analysis = Analysis::new(&original, scope);
+    let Analysis { system, facts, .. } = &analysis;
+    let witness = witness.map(|witness| original.extended(witness));
+    let mut search = witness.as_ref().map(|w| Search::new(r1cs, &analysis, w));
 
-    let mut findings = lints::unused(&system);
-    findings.extend(lints::ranges(scope.ranges.iter(), &own_facts));
-    findings.extend(lints::not_computed(&scope.computed, &computed));
-    findings.extend(lints::idle(&system));
-    findings.extend(lints::selectors(&system, &facts, &unique));
-    findings.extend(lints::wide(&chains));
-    let (local_search, moving) = match witness {
+    let (mut local_search, mut findings) = match &mut search {
         None => (LocalSearch::NotTried, Vec::new()),
-        Some(witness) => local_freedom(&system, &unique, witness),
+        Some(search) => search.second_witnesses(),
     };
-    findings.extend(moving);
+    let mut notes = Vec::from_iter(lints::idle(&original));
+    if scope.removed_inputs > 0 {
+        notes.push(removed_inputs(scope.removed_inputs, !findings.is_empty()));
+        findings.clear();
+        if local_search == LocalSearch::Found {
+            local_search = LocalSearch::NoneFound;
+        }
+    }
+    findings.extend(lints::unused(&original));
+    findings.extend(lints::unsatisfiable(&original));
+    findings.extend(lints::selectors(&original, facts));
+    findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
+    if !scope.ranges.is_empty() {
+        let own_facts = Facts::new(system, std::iter::empty());
+        findings.extend(lints::ranges(scope.ranges.iter(), &own_facts));
+    }
+    findings.extend(comparisons::ignored(system, facts));
+    findings.extend(comparisons::unbounded(system, facts, search.as_mut()));
+    findings.extend(search.iter_mut().flat_map(Search::second_secrets));
     findings
         .iter_mut()
-        .for_each(|finding| in_own_terms(&system, finding));
+        .for_each(|finding| in_own_terms(system, finding));
     findings.sort_by_key(|finding| finding.kind);
 
+    let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire);
+    let undecided: BTreeSet<u32> = (1..r1cs.wires).filter(is_undecided).collect();
+    let inputs = r1cs.public_inputs + r1cs.private_inputs;
+    let gaps = analysis.gaps.groups(system, &scope.names);
     Ok(Report {
         constraints: r1cs.constraints(),
         wires: r1cs.wires,
-        inputs: r1cs.public_inputs + r1cs.private_inputs,
-        verdict: verdict(&system, &unique, &findings),
+        inputs,
+        decided: (r1cs.wires - 1 - inputs) as usize - undecided.len(),
+        verdict: verdict(undecided, &findings),
         local_search,
-        computed,
-        ignored_hints: unique.harmless,
+        computed: analysis.computed.clone(),
+        ignored_hints: analysis.unique.harmless.clone(),
+        names: mentioned_names(system, &scope.names, &findings, &gaps),
         findings,
-        names: scope.names.clone(),
+        gaps,
+        notes,
     })
+}
+
+/// Everything that the audit proves without a witness.
+struct Analysis {
+    /// The constraints after [`simplify::simplified`].
+    system: System,
+    facts: Facts,
+    unique: Unique,
+    gaps: Gaps,
+    /// The public inputs that the private inputs determine.
+    computed: BTreeSet<u32>,
+}
+
+impl Analysis {
+    fn new(original: &System, scope: &AuditOptions) -> Self {
+        let system = simplify::simplified(original);
+        let mut facts = Facts::new(&system, std::iter::empty());
+        let given: Vec<(u32, BigUint)> = given(&system, scope, &facts).collect();
+        if !given.is_empty() {
+            facts = Facts::new(&system, given.into_iter());
+        }
+        let tables = Tables::new(&system, &facts);
+        facts.add_nonzero(&curve::nonzero(&system, &tables));
+        let chains = wide::chains(&system, &facts, &tables);
+
+        let mut spread = Spread::new(&system, &facts, &tables, &chains);
+        spread.assume(&Vec::from_iter(system.private_inputs()));
+        let public = system.public_inputs.clone();
+        let computed = public.filter(|w| spread.unique.is_known(*w)).collect();
+        spread.assume(&Vec::from_iter(system.public_inputs.clone()));
+        // A wire that the simplification removed from all its relations is multiplied by zero in each of them.
+        let has_vanished = |wire: &u32| {
+            system.uses[*wire as usize].is_empty() && !original.uses[*wire as usize].is_empty()
+        };
+        let vanished = (system.inputs.end..system.own_wires).filter(has_vanished);
+        spread.unique.harmless.extend(vanished);
+        Self {
+            unique: spread.unique.clone(),
+            gaps: Gaps::new(spread),
+            computed,
+            facts,
+            system,
+        }
+    }
+}
+
+fn removed_inputs(count: u32, has_second_witness: bool) -> String {
+    let effect = if has_second_witness {
+        "A second witness exists, but it may belong to other values of these inputs. To decide this, compile with --O0"
+    } else {
+        "They are unused, or expressed by other signals. To keep them, compile with --O0"
+    };
+    format!("the compiler removed {count} of the private inputs. {effect}")
+}
+
+fn mentioned_names(
+    system: &System,
+    names: &BTreeMap<u32, String>,
+    findings: &[Finding],
+    gaps: &[GapGroup],
+) -> BTreeMap<u32, String> {
+    let mut wires: BTreeSet<u32> = (1..system.public_inputs.end).collect();
+    wires.extend(gaps.iter().filter_map(|gap| gap.wire));
+    for finding in findings {
+        wires.extend(&finding.wires);
+        wires.extend(finding.changes.iter().take(report::LISTED).map(|c| c.wire));
+    }
+    let named = |wire| Some((wire, names.get(&wire)?.clone()));
+    wires.into_iter().filter_map(named).collect()
 }
 
 /// Returns constraints whose removal changes nothing near a witness, because the other constraints imply them to first order. `None` if the
@@ -189,7 +294,7 @@ fn check_witness(r1cs: &R1cs, witness: &[Fr]) -> Result<(), AuditError> {
 }
 
 /// Returns the ranges that the verifier checks, as bounds. Leaves out ranges that are looser than the bounds from the constraints, because
-/// [`Facts::new`] never tightens a bound that it was given.
+/// [`Facts::new`] does not always lower a bound that it was given.
 fn given(
     system: &System,
     scope: &AuditOptions,
@@ -204,41 +309,6 @@ fn given(
         .filter(|(wire, bound)| own_facts.bound(*wire).is_none_or(|own| bound < own))
 }
 
-fn local_freedom(system: &System, unique: &Unique, witness: &[Fr]) -> (LocalSearch, Vec<Finding>) {
-    // Only search for changes of undecided wires that have a constraint. Unused wires are reported separately.
-    let is_open = |wire: u32| {
-        let is_unused = system.uses[wire as usize].is_empty();
-        !unique.is_known(wire) && !unique.harmless.contains(&wire) && !is_unused
-    };
-    let Some(directions) = kernel::directions(system, &system.extended(witness), is_open) else {
-        return (LocalSearch::TooLarge, Vec::new());
-    };
-    if directions.is_empty() {
-        return (LocalSearch::NoneFound, Vec::new());
-    }
-    let finding = |direction: kernel::Direction| {
-        let constraints = direction
-            .wires
-            .iter()
-            .flat_map(|wire| &system.uses[*wire as usize]);
-        let constraints: BTreeSet<u32> = constraints.map(|(index, _)| *index).collect();
-        Finding {
-            kind: FindingKind::Underconstrained,
-            constraints: constraints.into_iter().collect(),
-            wires: direction.wires,
-            explanation: if direction.is_exact {
-                "for the same inputs these signals can take other values that satisfy every constraint".to_owned()
-            } else {
-                "for the same inputs these signals can take other values near the witness, which satisfy every constraint to first order".to_owned()
-            },
-        }
-    };
-    (
-        LocalSearch::Found,
-        directions.into_iter().map(finding).collect(),
-    )
-}
-
 /// Rewrites a finding in terms of the original constraint system, without the wires and constraints that the audit added.
 fn in_own_terms(system: &System, finding: &mut Finding) {
     finding.wires.retain(|wire| *wire < system.own_wires);
@@ -248,20 +318,18 @@ fn in_own_terms(system: &System, finding: &mut Finding) {
     finding.constraints.dedup();
 }
 
-fn verdict(system: &System, unique: &Unique, findings: &[Finding]) -> Verdict {
-    let undecided = unique.undecided(system);
+fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
     let is_free = |finding: &&Finding| {
         matches!(
             finding.kind,
-            FindingKind::Underconstrained | FindingKind::UnusedWire
+            FindingKind::Underconstrained | FindingKind::WideDecomposition | FindingKind::UnusedWire
         )
     };
     let moving = findings
         .iter()
         .filter(is_free)
         .flat_map(|finding| &finding.wires);
-    let open: BTreeSet<u32> = undecided.iter().copied().collect();
-    let free: BTreeSet<u32> = moving.copied().filter(|wire| open.contains(wire)).collect();
+    let free: BTreeSet<u32> = moving.copied().filter(|wire| undecided.contains(wire)).collect();
     if !free.is_empty() {
         Verdict::Underconstrained {
             wires: free.into_iter().collect(),
@@ -269,7 +337,7 @@ fn verdict(system: &System, unique: &Unique, findings: &[Finding]) -> Verdict {
     } else if undecided.is_empty() {
         Verdict::FullyConstrained
     } else {
-        Verdict::Undecided { wires: undecided }
+        Verdict::Undecided { wires: undecided.into_iter().collect() }
     }
 }
 

@@ -3,7 +3,7 @@
 //! Uniqueness does not restrict the inputs themselves: a selector that is an input is unique, even if it is neither 0 nor 1. These rules
 //! check how a wire is used.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
@@ -11,25 +11,20 @@ use num_bigint::BigUint;
 
 use super::digits::sum_to_one;
 use super::facts::Facts;
-use super::report::{Finding, FindingKind};
-use super::system::{Lc, Relation, System, coefficient, constant, sum};
-use super::unique::Unique;
-use super::wide::Chain;
+use super::report::{Finding, FindingKind, list};
+use super::system::{Lc, Relation, System, coefficient, constant, scaled, sum};
 
 /// Finds public inputs and other wires that no constraint depends on.
 pub(super) fn unused(system: &System) -> Vec<Finding> {
     let unused = (1..system.own_wires).filter(|wire| system.uses[*wire as usize].is_empty());
-    let finding = |wire| {
-        let (kind, explanation) = if system.public_inputs.contains(&wire) {
-            let text = "no constraint depends on it: a proof that is valid for one value is valid for every other value";
-            (FindingKind::UnusedPublicInput, text)
-        } else {
-            let text = "no constraint depends on it: it was assigned but not constrained, or is not needed";
-            (FindingKind::UnusedWire, text)
-        };
-        Finding::new(kind, vec![wire], Vec::new(), explanation)
-    };
-    unused.map(finding).collect()
+    let (public, other) = unused.partition(|wire| system.public_inputs.contains(wire));
+    let if_public = "no constraint depends on it: a proof that is valid for one value is valid for every other value";
+    let if_other = "no constraint depends on it: it was assigned but not constrained, or is not needed";
+    let findings = [
+        Finding::new(FindingKind::UnusedPublicInput, public, Vec::new(), if_public),
+        Finding::new(FindingKind::UnusedWire, other, Vec::new(), if_other),
+    ];
+    findings.into_iter().filter(|f| !f.wires.is_empty()).collect()
 }
 
 /// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the declared ranges.
@@ -63,39 +58,37 @@ pub(super) fn not_computed(expected: &BTreeSet<u32>, computed: &BTreeSet<u32>) -
     expected.difference(computed).map(finding).collect()
 }
 
-/// Finds constraints that always hold, never hold, or repeat another constraint.
-pub(super) fn idle(system: &System) -> Vec<Finding> {
-    let mut seen: HashMap<_, u32> = HashMap::new();
-    let mut findings = Vec::new();
-    for (index, relation) in (0..).zip(&system.relations) {
-        if let Relation::Linear(lc) = relation
-            && let Some(k) = constant(lc)
-        {
-            let holds = if k.is_zero() { "always" } else { "never" };
-            let explanation = format!("it {holds} holds for all values of the wires");
-            let kind = FindingKind::ConstantConstraint;
-            findings.push(Finding::new(kind, Vec::new(), vec![index], explanation));
-            continue;
-        }
-        let first = *seen.entry(relation.normalised()).or_insert(index);
-        if first != index {
-            let explanation =
-                "the second constraint is the first constraint multiplied by a constant";
-            let (kind, constraints) = (FindingKind::DuplicateConstraint, vec![first, index]);
-            findings.push(Finding::new(kind, Vec::new(), constraints, explanation));
-        }
-    }
-    findings
+/// Finds constraints that never hold.
+pub(super) fn unsatisfiable(system: &System) -> Vec<Finding> {
+    let relations = (0..).zip(&system.relations);
+    let never = relations.filter(|(_, relation)| {
+        matches!(relation, Relation::Linear(lc) if constant(lc).is_some_and(|k| !k.is_zero()))
+    });
+    let finding = |(index, _)| {
+        let explanation = "no values satisfy it, so that no proof is possible";
+        let kind = FindingKind::ConstantConstraint;
+        Finding::new(kind, Vec::new(), vec![index], explanation)
+    };
+    never.map(finding).collect()
+}
+
+/// Returns a note about constraints that always hold or repeat an earlier one. They cost time, but are not a fault.
+pub(super) fn idle(system: &System) -> Option<String> {
+    let mut seen = HashSet::from([Default::default()]);
+    let relations = (0..).zip(&system.relations);
+    let idle = relations.filter(|(_, relation)| !seen.insert(relation.normalised()));
+    let idle: BTreeSet<u32> = idle.map(|(index, _)| system.constraint(index)).collect();
+    let numbers = list(&Vec::from_iter(idle), u32::to_string);
+    (!numbers.is_empty())
+        .then(|| format!("these constraints always hold or repeat an earlier one: {numbers}"))
 }
 
 /// Finds selectors that can have other values than 0 and 1. A selector is the wire `s` in `out = left + s (right - left)`, or one of
 /// several wires whose sum must be 1.
 ///
-/// Considers only wires that the prover can choose: inputs, and wires that are not known to be unique.
-pub(super) fn selectors(system: &System, facts: &Facts, unique: &Unique) -> Vec<Finding> {
-    let is_suspect = |wire: u32| {
-        wire != 0 && !facts.is_bit(wire) && (system.is_fixed(wire) || !unique.is_known(wire))
-    };
+/// Considers only inputs. If the prover can choose another wire, that wire is not unique.
+pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
+    let is_suspect = |wire: u32| system.inputs.contains(&wire) && !facts.is_bit(wire);
     let mut uses: HashMap<u32, Vec<u32>> = HashMap::new();
     for (index, relation) in (0..).zip(&system.relations) {
         let Relation::Product { a, b, c } = relation else {
@@ -127,11 +120,9 @@ pub(super) fn selectors(system: &System, facts: &Facts, unique: &Unique) -> Vec<
     }
     let mut findings: Vec<Finding> = uses
         .into_iter()
-        .map(|(wire, constraints)| Finding {
-            kind: FindingKind::SelectorNotBoolean,
-            wires: vec![wire],
-            constraints,
-            explanation: "it selects one of two values, but no constraint forces it to be 0 or 1: with another value, the result can be any number".to_owned(),
+        .map(|(wire, constraints)| {
+            let explanation = "it selects one of two values, but no constraint forces it to be 0 or 1: with another value, the result can be any number";
+            Finding::new(FindingKind::SelectorNotBoolean, vec![wire], constraints, explanation)
         })
         .collect();
     findings.sort_by(|x, y| x.wires.cmp(&y.wires));
@@ -200,25 +191,4 @@ fn is_factor(system: &System, wire: u32) -> bool {
                 single(left).is_some_and(|(w, ..)| w == wire) && coefficient(right, wire).is_zero()
             }),
         })
-}
-
-/// Finds bit decompositions that allow two solutions for the same number.
-pub(super) fn wide(chains: &[Chain]) -> Vec<Finding> {
-    let finding = |chain: &Chain| {
-        let explanation = format!(
-            "{} bits can represent some numbers in two ways, as x and as x + r, and no comparison with r was found",
-            chain.bits.len()
-        );
-        let (kind, bits) = (FindingKind::WideDecomposition, chain.bits.clone());
-        Finding::new(kind, bits, vec![chain.constraint], explanation)
-    };
-    let open = chains.iter().filter(|chain| !chain.is_strict);
-    open.map(finding).collect()
-}
-
-fn scaled(lc: &Lc, k: Fr) -> Lc {
-    lc.iter()
-        .map(|&(wire, c)| (wire, c * k))
-        .filter(|(_, c)| !c.is_zero())
-        .collect()
 }

@@ -4,10 +4,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
-use serde::Serialize;
+use ark_bn254::Fr;
+use serde::ser::SerializeStruct;
+use serde::{Serialize, Serializer};
+
+use super::facts::signed;
 
 /// Maximum number of wires or constraints that a line of text lists.
-const LISTED: usize = 8;
+pub(super) const LISTED: usize = 8;
 
 /// The kind of a finding.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -27,12 +31,17 @@ pub enum FindingKind {
     /// A public input should be computed from the private inputs, but a step of the computation is not constrained (bug class Z8 in
     /// `docs/security.md`).
     NotComputed,
+    /// A private input that is compared although its range is not limited, so that a huge value counts as small (bug class Z9 in
+    /// `docs/security.md`).
+    UnboundedComparison,
+    /// A comparison whose result no constraint uses.
+    IgnoredComparison,
+    /// A private input that can be negated without changing another input, but with other outputs.
+    SecondSecret,
     /// A declared range that the constraints do not enforce.
     RangeNotEnforced,
-    /// A constraint that always or never holds.
+    /// A constraint that never holds.
     ConstantConstraint,
-    /// A constraint that repeats another constraint.
-    DuplicateConstraint,
     /// A constraint whose removal changes nothing near the witness.
     Redundant,
 }
@@ -49,6 +58,35 @@ pub struct Finding {
     pub constraints: Vec<u32>,
     /// An explanation in one or two sentences.
     pub explanation: String,
+    /// The differences between the given witness and a second one that shows the fault, ascending by wire. The audit has checked the
+    /// second witness with every constraint. Empty if there is none. JSON contains the first eight.
+    #[serde(serialize_with = "first_changes", skip_serializing_if = "Vec::is_empty")]
+    pub changes: Vec<Change>,
+}
+
+/// A wire that has another value in a second witness. In JSON the values are decimal strings.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Change {
+    /// The number of the wire.
+    pub wire: u32,
+    /// The value in the given witness.
+    pub from: Fr,
+    /// The value in the second witness.
+    pub to: Fr,
+}
+
+impl Serialize for Change {
+    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
+        let mut fields = out.serialize_struct("Change", 3)?;
+        fields.serialize_field("wire", &self.wire)?;
+        fields.serialize_field("from", &self.from.to_string())?;
+        fields.serialize_field("to", &self.to.to_string())?;
+        fields.end()
+    }
+}
+
+fn first_changes<S: Serializer>(changes: &[Change], out: S) -> Result<S::Ok, S::Error> {
+    out.collect_seq(changes.iter().take(LISTED))
 }
 
 impl Finding {
@@ -63,8 +101,75 @@ impl Finding {
             wires,
             constraints,
             explanation: explanation.into(),
+            changes: Vec::new(),
         }
     }
+
+    pub(crate) fn with(self, changes: Vec<Change>) -> Self {
+        Self { changes, ..self }
+    }
+
+    /// Returns the second witness that shows the fault, if there is one. `witness` must be the witness that the audit got.
+    #[must_use]
+    pub fn second_witness(&self, witness: &[Fr]) -> Option<Vec<Fr>> {
+        self.changes.first()?;
+        let mut second = witness.to_vec();
+        for change in &self.changes {
+            *second.get_mut(change.wire as usize)? = change.to;
+        }
+        Some(second)
+    }
+}
+
+/// The fact that the audit could not prove at a place where it stopped.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum MissingRule {
+    /// The divisor and the dividend of a division in the field are never both zero.
+    Division,
+    /// The slope in an addition or a doubling of points is never 0 / 0.
+    CurveSlope,
+    /// Only one root of a quadratic constraint is accepted.
+    SquareRoot,
+    /// A number of 254 or more bits is less than r.
+    WideBits,
+    /// A remainder is less than its divisor, and the product does not overflow.
+    Remainder,
+    /// A constraint with several undecided wires has only one solution.
+    SeveralUnknowns,
+    /// The wire depends on the inputs.
+    Unconnected,
+}
+
+impl fmt::Display for MissingRule {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str(match self {
+            Self::Division => "the division is never 0 / 0",
+            Self::CurveSlope => "the slope is never 0 / 0: added points differ, and a doubled point has y != 0",
+            Self::SquareRoot => "only one of the two roots is accepted",
+            Self::WideBits => "the bits represent a number below r",
+            Self::Remainder => "the remainder is less than the divisor, and nothing overflows",
+            Self::SeveralUnknowns => "a constraint with several unknown signals has only one solution",
+            Self::Unconnected => "the signal depends on the inputs",
+        })
+    }
+}
+
+/// The places in one component at which the audit stopped for the same reason.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct GapGroup {
+    /// The path of the component without indexes, such as `main.adders[]`, if the names of the wires are known.
+    pub component: Option<String>,
+    /// The fact that a reviewer must check at each place.
+    pub rule: MissingRule,
+    /// Number of places.
+    pub places: usize,
+    /// Number of undecided wires at these places, and computed from them. Each wire counts for only one group.
+    pub signals: usize,
+    /// An undecided wire at the first place.
+    pub wire: Option<u32>,
+    /// The index of the constraint at the first place.
+    pub constraint: Option<u32>,
 }
 
 /// The audit's conclusion: whether the inputs determine all other wires.
@@ -80,7 +185,7 @@ pub enum Verdict {
         /// The undecided wires.
         wires: Vec<u32>,
     },
-    /// The listed wires can take other values for the same inputs, at least to first order. The findings contain details.
+    /// The listed wires can take other values for the same inputs: no constraint contains them, or a finding has a second witness.
     #[serde(rename = "freedom")]
     Underconstrained {
         /// The underconstrained wires.
@@ -88,16 +193,16 @@ pub enum Verdict {
     },
 }
 
-/// The result of the search for other witnesses near the given one.
+/// The result of the search for a second witness.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LocalSearch {
     /// No witness was given.
     NotTried,
-    /// No other witness was found near the given one.
+    /// No other witness was found.
     #[serde(rename = "trivial")]
     NoneFound,
-    /// There are other witnesses near the given one; the findings describe them.
+    /// There are other witnesses; the findings describe them.
     #[serde(rename = "not_trivial")]
     Found,
     /// The search was stopped because it takes too long.
@@ -113,10 +218,12 @@ pub struct Report {
     pub wires: u32,
     /// Number of inputs, public and private.
     pub inputs: u32,
+    /// Number of wires, apart from the inputs and the constant, that are proved to be unique or are in `ignored_hints`.
+    pub decided: usize,
     /// The audit's conclusion: whether the inputs determine all other wires.
     #[serde(flatten)]
     pub verdict: Verdict,
-    /// The result of the search for other witnesses near the given one.
+    /// The result of the search for a second witness.
     #[serde(rename = "kernel")]
     pub local_search: LocalSearch,
     /// Public inputs that the private inputs alone determine, in other words outputs. If a public input should be computed but is missing
@@ -128,7 +235,11 @@ pub struct Report {
     pub ignored_hints: BTreeSet<u32>,
     /// The findings, sorted by kind.
     pub findings: Vec<Finding>,
-    /// Names of wires, where known.
+    /// The places at which the proof of uniqueness stopped, those with the most undecided wires first.
+    pub gaps: Vec<GapGroup>,
+    /// Remarks that are not faults of the circuit.
+    pub notes: Vec<String>,
+    /// Names of the public wires and of the wires in `findings` and `gaps`, where known.
     pub names: BTreeMap<u32, String>,
 }
 
@@ -139,11 +250,46 @@ impl Report {
         self.verdict == Verdict::FullyConstrained && self.findings.is_empty()
     }
 
-    fn listed(&self, wires: &[u32]) -> String {
-        list(wires, |wire| match self.names.get(wire) {
+    fn named(&self, wire: u32) -> String {
+        match self.names.get(&wire) {
             Some(name) => format!("{wire} ({name})"),
             None => wire.to_string(),
-        })
+        }
+    }
+
+    fn listed(&self, wires: &[u32]) -> String {
+        list(wires, |wire| self.named(*wire))
+    }
+
+    fn write_gap(&self, out: &mut fmt::Formatter<'_>, gap: &GapGroup) -> fmt::Result {
+        let component = gap.component.as_deref().unwrap_or("the circuit");
+        writeln!(out, "\nnot proved in {component}: {}", gap.rule)?;
+        let (places, signals) = (gap.places, gap.signals);
+        writeln!(out, "  places: {places}, undecided signals: {signals}")?;
+        if let (Some(wire), Some(constraint)) = (gap.wire, gap.constraint) {
+            let wire = self.named(wire);
+            writeln!(out, "  first place: signal {wire}, constraint {constraint}")?;
+        }
+        Ok(())
+    }
+
+    fn write_finding(&self, out: &mut fmt::Formatter<'_>, finding: &Finding) -> fmt::Result {
+        writeln!(out, "\n{}: {}", finding.kind, finding.explanation)?;
+        if !finding.wires.is_empty() && finding.wires.len() != finding.changes.len() {
+            writeln!(out, "  signal numbers: {}", self.listed(&finding.wires))?;
+        }
+        for Change { wire, from, to } in finding.changes.iter().take(LISTED) {
+            let (wire, from, to) = (self.named(*wire), number(*from), number(*to));
+            writeln!(out, "  signal {wire}: {to} is accepted instead of {from}")?;
+        }
+        if finding.changes.len() > LISTED {
+            writeln!(out, "  and {} more", finding.changes.len() - LISTED)?;
+        }
+        if !finding.constraints.is_empty() {
+            let constraints = list(&finding.constraints, u32::to_string);
+            writeln!(out, "  constraint numbers: {constraints}")?;
+        }
+        Ok(())
     }
 }
 
@@ -161,60 +307,47 @@ impl fmt::Display for Report {
             )?,
             Verdict::Undecided { wires } => writeln!(
                 out,
-                "undecided: {} signals were not proved to be unique: {}",
+                "undecided: {} of the {} other signals were not proved to be unique",
                 wires.len(),
+                wires.len() + self.decided
+            )?,
+            Verdict::Underconstrained { wires } => writeln!(
+                out,
+                "UNDERCONSTRAINED: for the same inputs these signals can take other values: {}",
                 self.listed(wires)
             )?,
-            Verdict::Underconstrained { wires } => {
-                writeln!(
-                    out,
-                    "UNDERCONSTRAINED: for the same inputs these signals can take other values, at least to first order: {}",
-                    self.listed(wires)
-                )?;
-            }
         }
         let computed: Vec<u32> = self.computed.iter().copied().collect();
         if !computed.is_empty() {
-            writeln!(
-                out,
-                "computed from private inputs: {}",
-                self.listed(&computed)
-            )?;
+            let computed = self.listed(&computed);
+            writeln!(out, "computed from private inputs: {computed}")?;
         }
-        match self.local_search {
-            LocalSearch::NotTried => {}
-            LocalSearch::NoneFound => {
-                writeln!(out, "near the witness: no other witness was found")?;
+        if let Verdict::Undecided { .. } = self.verdict {
+            let search = match self.local_search {
+                LocalSearch::NotTried => "not searched, because no witness was given",
+                LocalSearch::NoneFound | LocalSearch::Found => "none was found",
+                LocalSearch::TooLarge => "none was found before the search reached its limit",
+            };
+            writeln!(out, "second witness with the same inputs: {search}")?;
+            for gap in &self.gaps {
+                self.write_gap(out, gap)?;
             }
-            LocalSearch::Found => writeln!(
-                out,
-                "near the witness: there are other witnesses, see below"
-            )?,
-            LocalSearch::TooLarge => writeln!(
-                out,
-                "near the witness: not searched, the system is too large"
-            )?,
         }
-        for Finding {
-            kind,
-            wires,
-            constraints,
-            explanation,
-        } in &self.findings
-        {
-            writeln!(out, "\n{kind}: {explanation}")?;
-            if !wires.is_empty() {
-                writeln!(out, "  signal numbers: {}", self.listed(wires))?;
-            }
-            if !constraints.is_empty() {
-                writeln!(
-                    out,
-                    "  constraint numbers: {}",
-                    list(constraints, u32::to_string)
-                )?;
-            }
+        for finding in &self.findings {
+            self.write_finding(out, finding)?;
+        }
+        for note in &self.notes {
+            writeln!(out, "\nnote: {note}")?;
         }
         Ok(())
+    }
+}
+
+/// Returns a value in decimal notation, with a minus sign if it is just below r.
+fn number(value: Fr) -> String {
+    match signed(value) {
+        small if small.bits() <= 128 => small.to_string(),
+        _ => value.to_string(),
     }
 }
 
@@ -229,13 +362,16 @@ impl fmt::Display for FindingKind {
             Self::NotComputed => "public input not computed",
             Self::RangeNotEnforced => "range not enforced",
             Self::ConstantConstraint => "constant constraint",
-            Self::DuplicateConstraint => "duplicate constraint",
+            Self::UnboundedComparison => "comparison without range check",
+            Self::IgnoredComparison => "ignored comparison",
+            Self::SecondSecret => "second secret",
             Self::Redundant => "redundant constraint",
         })
     }
 }
 
-fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
+/// Returns the first items, and the number of the others.
+pub(super) fn list<T>(items: &[T], show: impl Fn(&T) -> String) -> String {
     let shown: Vec<String> = items.iter().take(LISTED).map(show).collect();
     match items.len().checked_sub(LISTED) {
         None | Some(0) => shown.join(", "),

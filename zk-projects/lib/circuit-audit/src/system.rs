@@ -27,11 +27,21 @@ pub(super) struct Places {
 }
 
 impl Relation {
-    fn new(a: Lc, b: Lc, c: Lc) -> Self {
+    /// Returns the relation `a * b = c`.
+    pub(super) fn new(a: Lc, b: Lc, c: Lc) -> Self {
         match (constant(&a), constant(&b)) {
             (Some(k), _) => Self::Linear(sum(&b, k, &c)),
             (_, Some(k)) => Self::Linear(sum(&a, k, &c)),
             (None, None) => Self::Product { a, b, c },
+        }
+    }
+
+    /// Returns `a`, `b` and `c` of `a * b = c`. The factors of a linear relation are zero.
+    pub(super) fn parts(&self) -> (&Lc, &Lc, &Lc) {
+        static ZERO: Lc = Lc::new();
+        match self {
+            Self::Linear(lc) => (&ZERO, &ZERO, lc),
+            Self::Product { a, b, c } => (a, b, c),
         }
     }
 
@@ -81,7 +91,7 @@ impl Relation {
         match self {
             Self::Linear(lc) => (Vec::new(), Vec::new(), monic(lc)),
             Self::Product { a, b, c } => {
-                let k = (a[0].1 * b[0].1).inverse().expect("no coefficient is zero");
+                let k = inverse(a[0].1 * b[0].1);
                 let c = c.iter().map(|&(wire, x)| (wire, x * k)).collect();
                 let (a, b) = (monic(a), monic(b));
                 if a <= b { (a, b, c) } else { (b, a, c) }
@@ -140,12 +150,7 @@ impl System {
             .collect();
         let added = name_bits(&mut relations, r1cs.wires)?;
         let wires = r1cs.wires + u32::try_from(added.len()).map_err(|_| AuditError::Malformed)?;
-        let mut uses = vec![Vec::new(); wires as usize];
-        for (index, relation) in (0..).zip(&relations) {
-            for (wire, places) in relation.wires() {
-                uses[wire as usize].push((index, places));
-            }
-        }
+        let uses = uses(&relations, wires);
         let first = 1 + r1cs.public_outputs;
         let private = first + r1cs.public_inputs;
         Ok(Self {
@@ -157,6 +162,41 @@ impl System {
             added,
             uses,
         })
+    }
+
+    /// Returns a system with the same wires and as many other relations.
+    pub(super) fn with_relations(&self, relations: Vec<Relation>) -> Self {
+        Self {
+            inputs: self.inputs.clone(),
+            public_inputs: self.public_inputs.clone(),
+            added: self.added.clone(),
+            uses: uses(&relations, self.wires),
+            relations,
+            ..*self
+        }
+    }
+
+    /// Returns the relations that contain a wire, with their indexes.
+    pub(super) fn relations_of(&self, wire: u32) -> impl Iterator<Item = (u32, &Relation)> {
+        let uses = self.uses[wire as usize].iter();
+        uses.map(|(index, _)| (*index, &self.relations[*index as usize]))
+    }
+
+    /// Returns the linear relations that contain a wire.
+    pub(super) fn linear_relations_of(&self, wire: u32) -> impl Iterator<Item = &Lc> {
+        self.relations_of(wire).filter_map(|(_, relation)| match relation {
+            Relation::Linear(lc) => Some(lc),
+            Relation::Product { .. } => None,
+        })
+    }
+
+    pub(super) fn private_inputs(&self) -> std::ops::Range<u32> {
+        self.public_inputs.end..self.inputs.end
+    }
+
+    /// Returns whether the verifier knows the wire: it is an output, a public input or the constant.
+    pub(super) fn is_public(&self, wire: u32) -> bool {
+        wire < self.public_inputs.end
     }
 
     /// Returns the index of the constraint to which the relation with the index `relation` belongs.
@@ -190,6 +230,16 @@ impl System {
     pub(super) fn is_fixed(&self, wire: u32) -> bool {
         wire == 0 || self.inputs.contains(&wire)
     }
+}
+
+fn uses(relations: &[Relation], wires: u32) -> Vec<Vec<(u32, Places)>> {
+    let mut uses = vec![Vec::new(); wires as usize];
+    for (index, relation) in (0..).zip(relations) {
+        for (wire, places) in relation.wires() {
+            uses[wire as usize].push((index, places));
+        }
+    }
+    uses
 }
 
 /// Adds a wire for each sum that is constrained to be a bit. Returns the indexes of the constraints that contain these sums.
@@ -256,10 +306,41 @@ pub(super) fn coefficient(lc: &Lc, wire: u32) -> Fr {
 /// Returns the linear combination divided by the coefficient of its first wire. The constant does not count as a wire.
 pub(super) fn monic(lc: &Lc) -> Lc {
     let leading = lc.iter().find(|(wire, _)| *wire != 0).or(lc.first());
-    let Some(k) = leading.and_then(|(_, k)| k.inverse()) else {
-        return Vec::new();
-    };
-    lc.iter().map(|&(wire, x)| (wire, x * k)).collect()
+    leading.map_or_else(Lc::new, |(_, k)| scaled(lc, inverse(*k)))
+}
+
+/// Returns the inverse of a coefficient, which is never zero. Most coefficients are 1 or -1, and need no division.
+pub(super) fn inverse(k: Fr) -> Fr {
+    if k == Fr::ONE || -k == Fr::ONE {
+        return k;
+    }
+    k.inverse().expect("no coefficient is zero")
+}
+
+/// Returns `k * lc`.
+pub(super) fn scaled(lc: &Lc, k: Fr) -> Lc {
+    let terms = lc.iter().map(|&(wire, c)| (wire, c * k));
+    terms.filter(|(_, c)| !c.is_zero()).collect()
+}
+
+/// Returns the number `k`, which is not zero, for which `x = k * y`.
+pub(super) fn ratio(x: &Lc, y: &Lc) -> Option<Fr> {
+    if !x.iter().map(|term| term.0).eq(y.iter().map(|term| term.0)) {
+        return None;
+    }
+    let k = x.first()?.1 * inverse(y.first()?.1);
+    (*x == scaled(y, k)).then_some(k)
+}
+
+/// Returns a linear combination without `wire` that equals `lc` whenever `relation` is zero. `relation` must contain the wire.
+pub(super) fn eliminated(lc: &Lc, wire: u32, relation: &Lc) -> Lc {
+    let k = coefficient(lc, wire) * inverse(coefficient(relation, wire));
+    sum(lc, Fr::ONE, &scaled(relation, k))
+}
+
+/// Returns the value of a linear combination in a witness.
+pub(super) fn value(lc: &Lc, witness: &[Fr]) -> Fr {
+    lc.iter().map(|&(wire, k)| k * witness[wire as usize]).sum()
 }
 
 /// Returns `k * x - y`.
@@ -276,7 +357,8 @@ fn combination(row: &[Term]) -> Lc {
     merged(row.iter().map(|t| (t.wire, t.coefficient)).collect())
 }
 
-fn merged(mut terms: Lc) -> Lc {
+/// Returns the linear combination of terms in any order.
+pub(super) fn merged(mut terms: Lc) -> Lc {
     terms.sort_by_key(|(wire, _)| *wire);
     terms.dedup_by(|next, kept| {
         let same = next.0 == kept.0;

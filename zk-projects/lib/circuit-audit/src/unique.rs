@@ -5,9 +5,11 @@
 //!
 //! | rule | constraint | makes unique |
 //! |---|---|---|
-//! | *single* | only one wire is not known to be unique, and its coefficient is never zero | that wire |
-//! | *digits* | a sum in which only bounded wires remain, and different values give different sums ([`super::digits`], [`super::wide`]) |
-//! all of them |
+//! | *single* | only one wire is not known to be unique, and it is not inside a factor | that wire |
+//! | *quotient* | the same inside one factor, and divisor and dividend are never both zero ([`super::quotient`], [`super::curve`]) | that wire |
+//! | *root* | the square of a wire that is less than r / 2 | that wire |
+//! | *digits* | a sum of bounded wires in which different values give different sums ([`super::digits`], [`super::wide`]) | all of them |
+//! | *remainder* | a division of integers ([`super::remainder`]) | quotient and remainder |
 //! | *decoder* | a sum in which known wires determine which one can be nonzero | all of them |
 //! | *cases* | several products with one known factor ([`super::cases`]) | wires that are unique both if the factor is zero and if not |
 //!
@@ -19,11 +21,12 @@ use std::collections::{BTreeSet, HashMap, VecDeque};
 use ark_bn254::Fr;
 use ark_ff::{Field, Zero};
 
-use super::cases;
 use super::digits::{self, OneHot};
-use super::facts::Facts;
-use super::system::{Lc, Places, Relation, System, coefficient, constant, monic, sum};
+use super::facts::{Facts, modulus};
+use super::system::{Lc, Places, Relation, System, coefficient, inverse, monic, scaled, sum};
+use super::tables::Tables;
 use super::wide::Chain;
+use super::{cases, quotient, remainder};
 
 /// Sums with more undecided wires than this are skipped, to keep the audit's time linear. Bit decompositions stay below the limit.
 const MAX_OPEN: u32 = 512;
@@ -38,7 +41,7 @@ struct Left {
 }
 
 /// Wires that have only one possible value for given inputs.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Unique {
     known: Vec<bool>,
     /// Wires that the prover can sometimes choose, but without any effect, such as the inverse in an is-zero gadget.
@@ -46,56 +49,50 @@ pub(super) struct Unique {
 }
 
 impl Unique {
-    /// Finds all wires that can have only one value once the wires in `fixed` have given values.
-    pub(super) fn new(
-        system: &System,
-        facts: &Facts,
-        chains: &[Chain],
-        fixed: impl Iterator<Item = u32>,
-    ) -> Self {
-        let mut spread = Spread::new(system, facts, chains);
-        spread.queue = (0..)
-            .zip(&system.relations)
-            .map(|(index, _)| index)
-            .collect();
-        for wire in std::iter::once(0).chain(fixed) {
-            spread.settle(wire);
-        }
-        while let Some(index) = spread.queue.pop_front() {
-            spread.examine(index);
-        }
-        spread.unique
-    }
-
     /// Returns whether the wire is known to have only one possible value.
     pub(super) fn is_known(&self, wire: u32) -> bool {
         self.known[wire as usize]
     }
 
-    /// Returns the wires that were not shown to be unique. Leaves out the wires in `harmless`.
-    pub(super) fn undecided(&self, system: &System) -> Vec<u32> {
-        (0..system.own_wires)
-            .zip(&self.known)
-            .filter(|(wire, known)| !**known && !self.harmless.contains(wire))
-            .map(|(wire, _)| wire)
-            .collect()
+    /// Returns whether the wire is unique or harmless.
+    pub(super) fn is_decided(&self, wire: u32) -> bool {
+        self.is_known(wire) || self.harmless.contains(&wire)
+    }
+
+    /// Returns the terms whose wires are not known to be unique.
+    pub(super) fn open(&self, lc: &Lc) -> Lc {
+        let terms = lc.iter().filter(|(wire, _)| !self.is_known(*wire));
+        terms.copied().collect()
     }
 }
 
-struct Spread<'a> {
-    system: &'a System,
-    facts: &'a Facts,
-    chains: &'a [Chain],
-    unique: Unique,
+/// The state of a propagation.
+pub(super) struct Spread<'a> {
+    pub(super) system: &'a System,
+    pub(super) facts: &'a Facts,
+    pub(super) chains: &'a [Chain],
+    tables: &'a Tables,
+    pub(super) unique: Unique,
+    /// The unique wires in the order in which they were found. The first is the constant.
+    pub(super) order: Vec<u32>,
+    /// For each wire that the rule *single* decided, its relation.
+    definitions: Vec<Option<&'a Relation>>,
     left: Vec<Left>,
     queue: VecDeque<u32>,
+    is_queued: Vec<bool>,
     /// For each factor, the constraints that contain the factor or a multiple of it.
     by_factor: HashMap<Lc, Vec<u32>>,
     one_hot: Vec<OneHot>,
 }
 
 impl<'a> Spread<'a> {
-    fn new(system: &'a System, facts: &'a Facts, chains: &'a [Chain]) -> Self {
+    /// Returns a propagation in which only the constant is unique.
+    pub(super) fn new(
+        system: &'a System,
+        facts: &'a Facts,
+        tables: &'a Tables,
+        chains: &'a [Chain],
+    ) -> Self {
         let mut left = vec![Left::default(); system.relations.len()];
         let mut by_factor: HashMap<Lc, Vec<u32>> = HashMap::new();
         for (index, relation) in (0_u32..).zip(&system.relations) {
@@ -120,15 +117,33 @@ impl<'a> Spread<'a> {
             system,
             facts,
             chains,
+            tables,
             unique: Unique {
-                known: vec![false; system.wires as usize],
+                known: (0..system.wires).map(|wire| wire == 0).collect(),
                 harmless: BTreeSet::new(),
             },
+            order: vec![0],
+            definitions: vec![None; system.wires as usize],
+            queue: (0..).take(left.len()).collect(),
+            is_queued: vec![true; left.len()],
             left,
-            queue: VecDeque::new(),
             by_factor,
             one_hot: digits::one_hot(system, facts),
         }
+    }
+
+    /// Takes the wires as unique, and finds all wires that are then unique too.
+    pub(super) fn assume(&mut self, wires: &[u32]) {
+        wires.iter().for_each(|wire| self.settle(*wire));
+        while let Some(index) = self.queue.pop_front() {
+            self.is_queued[index as usize] = false;
+            self.examine(index);
+        }
+    }
+
+    /// Returns the number of wires of a relation that are not known to be unique.
+    pub(super) fn open_wires(&self, index: u32) -> usize {
+        self.left[index as usize].all as usize
     }
 
     /// Marks a wire as unique, and adds its constraints to the queue.
@@ -136,11 +151,12 @@ impl<'a> Spread<'a> {
         if std::mem::replace(&mut self.unique.known[wire as usize], true) {
             return;
         }
+        self.order.push(wire);
         let loose = !has_bound(self.facts, wire);
         for &(index, places) in &self.system.uses[wire as usize] {
             let left = &mut self.left[index as usize];
             count(left, places, loose, |n| *n -= 1);
-            if left.all > 0 {
+            if left.all > 0 && !std::mem::replace(&mut self.is_queued[index as usize], true) {
                 self.queue.push_back(index);
             }
         }
@@ -156,9 +172,18 @@ impl<'a> Spread<'a> {
             let wires = relation.wires().into_iter();
             let wire = wires.map(|(w, _)| w).find(|w| !self.unique.is_known(*w));
             let wire = wire.expect("one wire is left");
-            if has_one_solution(relation, wire, self.facts) {
+            if left.in_a == 0 && left.in_b == 0 {
+                self.definitions[wire as usize] = Some(relation);
                 return self.settle(wire);
             }
+            if self.has_one_solution(relation, wire) {
+                return self.settle(wire);
+            }
+        }
+        if left.all == 2
+            && let Some(wires) = self.division(relation)
+        {
+            return wires.into_iter().for_each(|wire| self.settle(wire));
         }
         let sum = match relation {
             Relation::Linear(lc) => Some(lc),
@@ -167,8 +192,7 @@ impl<'a> Spread<'a> {
         if let Some(sum) = sum
             && left.all <= MAX_OPEN
         {
-            let terms = sum.iter().filter(|(wire, _)| !self.unique.is_known(*wire));
-            let terms: Lc = terms.copied().collect();
+            let terms = self.unique.open(sum);
             if self.decides(index, &terms, left.without_bound == 0) {
                 return terms.iter().for_each(|(wire, _)| self.settle(*wire));
             }
@@ -197,6 +221,49 @@ impl<'a> Spread<'a> {
         are_bounded && by_digits() || digits::are_exclusive(terms, self.system, &self.unique)
     }
 
+    /// Returns the quotient and the remainder of a division of integers to which the relation belongs, if they are unique.
+    fn division(&self, relation: &Relation) -> Option<[u32; 2]> {
+        let decided = |product| remainder::decided(self.system, self.facts, &self.unique, product);
+        let Relation::Linear(lc) = relation else {
+            return decided(relation);
+        };
+        let open = self.unique.open(lc).into_iter();
+        let neighbours = open.flat_map(|(wire, _)| self.system.relations_of(wire));
+        let mut products = neighbours.filter(|(index, _)| {
+            let left = self.left[*index as usize];
+            left.all == 2 && left.in_a + left.in_b == 1
+        });
+        products.find_map(|(_, product)| decided(product))
+    }
+
+    /// Returns whether a product has at most one solution for a wire inside its factors when all other wires are fixed.
+    fn has_one_solution(&self, product: &Relation, wire: u32) -> bool {
+        let (a, b, c) = product.parts();
+        let (inside, factor) = match (coefficient(a, wire), coefficient(b, wire)) {
+            (_, in_b) if in_b.is_zero() => (a, b),
+            (in_a, _) if in_a.is_zero() => (b, a),
+            // The roots of a square are x and r - x. Only one of them is less than r / 2.
+            _ => {
+                let is_square = a.len() == 1 && b.len() == 1 && coefficient(c, wire).is_zero();
+                let bound = self.facts.bound(wire);
+                return is_square && bound.is_some_and(|x| x * 2_u8 < *modulus().magnitude());
+            }
+        };
+        // Subtracting `k * inside` from both sides removes the wire from `c`: `inside * (factor - k) = c - k * inside`.
+        let k = coefficient(c, wire) * inverse(coefficient(inside, wire));
+        let divisor = sum(factor, Fr::ONE, &vec![(0, k)]);
+        let dividend = sum(c, Fr::ONE, &scaled(inside, k));
+        let by_table = || {
+            let table = self.tables.of([&divisor, &dividend]);
+            table.is_some_and(|table| !table.rows.contains(&[Fr::zero(); 2]))
+        };
+        let definition = |wire: u32| self.definitions[wire as usize];
+        self.facts.is_nonzero(&divisor)
+            || self.facts.is_nonzero(&dividend)
+            || by_table()
+            || quotient::are_never_both_zero(&divisor, &dividend, &definition)
+    }
+
     fn examine_cases(&mut self, factor: &Lc) {
         let Some(constraints) = self.by_factor.get(factor) else {
             return;
@@ -222,30 +289,4 @@ fn count(left: &mut Left, places: Places, loose: bool, change: impl Fn(&mut u32)
     if loose {
         change(&mut left.without_bound);
     }
-}
-
-/// Returns whether the relation has at most one solution for `wire` when all other wires are fixed.
-fn has_one_solution(relation: &Relation, wire: u32, facts: &Facts) -> bool {
-    let (a, b, c) = match relation {
-        Relation::Linear(_) => return true,
-        Relation::Product { a, b, c } => (a, b, c),
-    };
-    let k = coefficient(c, wire);
-    let (factor, inside) = match (coefficient(a, wire), coefficient(b, wire)) {
-        (x, y) if x.is_zero() && y.is_zero() => return true,
-        (x, y) if y.is_zero() => (b, x),
-        (x, y) if x.is_zero() => (a, y),
-        // The relation is quadratic in the wire: it may have two roots.
-        _ => return false,
-    };
-    if k.is_zero() && constant(c).is_some_and(|c| !c.is_zero()) {
-        return true;
-    }
-    // The constraint has the form `(inside * wire + x) * factor = k * wire + y`, where `x` and `y` are the terms without the wire.
-    // It has only one solution if `inside * factor - k` is not zero.
-    let limit: Fr = k * inside
-        .inverse()
-        .expect("the wire is inside one of the factors");
-    let difference = sum(factor, Fr::ONE, &vec![(0, limit)]);
-    facts.is_nonzero(&difference)
 }

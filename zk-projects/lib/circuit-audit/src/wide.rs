@@ -4,15 +4,18 @@
 //! audit tests whether the constraints do that. A number above r - 1 has the same highest bits as r - 1, down to a bit that is 1 where r -
 //! 1 has 0. For each bit at which r - 1 has a 0, the audit assumes that the number has a 1 there, and the same higher bits as r - 1. From
 //! these values it derives the values of other wires, until two values of one wire contradict each other. If each of these assumptions
-//! leads to a contradiction, no number above r - 1 is possible, whatever form the comparison has.
+//! leads to a contradiction, no number above r - 1 is possible, whatever form the comparison has. A comparison by a sum has no
+//! such contradiction while the lower bits are unknown; [`super::residues`] covers it.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, Zero};
 
 use super::facts::Facts;
-use super::system::{Lc, Relation, System, sum};
+use super::residues::{Congruence, congruences};
+use super::system::{Lc, Relation, System, inverse, sum};
+use super::tables::Tables;
 
 /// A decomposition into at least as many bits as the field modulus r has.
 #[derive(Debug)]
@@ -37,14 +40,14 @@ impl Chain {
 }
 
 /// Returns all bit decompositions with at least as many bits as r, the order of the field.
-pub(super) fn chains(system: &System, facts: &Facts) -> Vec<Chain> {
+pub(super) fn chains(system: &System, facts: &Facts, tables: &Tables) -> Vec<Chain> {
     let mut chains = Vec::new();
     for (constraint, relation) in (0..).zip(&system.relations) {
         for bits in relation
             .combinations()
-            .filter_map(|lc| longest_chain(lc, facts))
+            .filter_map(|lc| longest_chain(lc, facts, Fr::MODULUS_BIT_SIZE as usize))
         {
-            let is_strict = is_strict(system, &bits);
+            let is_strict = is_strict(system, &bits, &congruences(system, tables, &bits));
             chains.push(Chain {
                 constraint,
                 bits,
@@ -55,19 +58,17 @@ pub(super) fn chains(system: &System, facts: &Facts) -> Vec<Chain> {
     chains
 }
 
-fn longest_chain(lc: &Lc, facts: &Facts) -> Option<Vec<u32>> {
-    let wide = Fr::MODULUS_BIT_SIZE as usize;
-    if lc.len() < wide {
+/// Returns the longest list of at least `least` bits in which each has twice the weight of the one before.
+pub(super) fn longest_chain(lc: &Lc, facts: &Facts, least: usize) -> Option<Vec<u32>> {
+    if lc.len() < least {
         return None;
     }
     let bits = lc
         .iter()
         .filter(|(wire, _)| *wire != 0 && facts.is_bit(*wire));
     let by_weight: HashMap<Fr, u32> = bits.map(|&(wire, k)| (k, wire)).collect();
-    let half = Fr::from(2_u8).inverse().expect("r is odd");
-    let starts = by_weight
-        .keys()
-        .filter(|k| !by_weight.contains_key(&(**k * half)));
+    let doubled: HashSet<Fr> = by_weight.keys().map(Fr::double).collect();
+    let starts = by_weight.keys().filter(|k| !doubled.contains(k));
     let chain = |start: &Fr| -> Vec<u32> {
         let weights = std::iter::successors(Some(*start), |k| Some(k.double()));
         let bits = weights.map_while(|k| by_weight.get(&k).copied());
@@ -75,12 +76,12 @@ fn longest_chain(lc: &Lc, facts: &Facts) -> Option<Vec<u32>> {
     };
     starts
         .map(chain)
-        .max_by_key(Vec::len)
-        .filter(|chain| chain.len() >= wide)
+        .max_by_key(|chain| (chain.len(), chain[0]))
+        .filter(|chain| chain.len() >= least)
 }
 
 /// Returns whether the constraints exclude that the bits represent a number above r - 1.
-fn is_strict(system: &System, bits: &[u32]) -> bool {
+fn is_strict(system: &System, bits: &[u32], congruences: &[Congruence]) -> bool {
     let mut limit = Fr::MODULUS;
     limit.sub_with_borrow(&1_u8.into());
     let mut assumed = Assumed {
@@ -96,7 +97,8 @@ fn is_strict(system: &System, bits: &[u32]) -> bool {
             continue;
         }
         let before = assumed.order.len();
-        if assumed.assume(*bit, Fr::ONE).is_ok() {
+        let is_possible = assumed.assume(*bit, Fr::ONE).is_ok();
+        if is_possible && !congruences.iter().any(|c| c.excludes(&assumed.values)) {
             return false;
         }
         assumed.forget(before);
@@ -198,7 +200,7 @@ impl Assumed<'_> {
         match open.as_slice() {
             [] if rest.is_zero() => Ok(()),
             [] => Err(Contradiction),
-            [(wire, k)] => self.set(*wire, rest / k),
+            [(wire, k)] => self.set(*wire, rest * inverse(*k)),
             _ => Ok(()),
         }
     }

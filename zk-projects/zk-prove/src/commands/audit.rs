@@ -1,40 +1,102 @@
 //! `audit`: searches a circuit for underconstrained signals.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
-use circuit_audit::{AuditOptions, audit};
-use proof::files::{r1cs, wtns};
+use ark_bn254::Fr;
+use circuit_audit::{AuditOptions, Report, audit, read_names};
+use proof::files::r1cs::{self, Labels};
+use proof::files::wtns;
+use zeroize::Zeroizing;
 
 use super::Outcome;
 use crate::error::CliError;
 use crate::output::Output;
 use crate::{paths, statements};
 
-pub(super) fn run(
-    app: Option<&str>,
-    r1cs: Option<&Path>,
-    wtns: Option<&Path>,
-    output: Output,
-) -> Result<Outcome, CliError> {
-    let report = if let Some(path) = r1cs {
-        let (circuit, _) = r1cs::read(&paths::map(path)?).map_err(CliError::file(path))?;
-        let wires = wtns
-            .map(|path| {
-                let bytes = zeroize::Zeroizing::new(paths::read(path)?);
-                wtns::read(&bytes).map_err(CliError::file(path))
-            })
-            .transpose()?
-            .map(zeroize::Zeroizing::new);
-        audit(
-            &circuit,
-            &AuditOptions::default(),
-            wires.as_ref().map(|wires| wires.as_slice()),
-        )?
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove audit mixer
+  zk-prove audit --r1cs my.r1cs --wtns my.wtns --second-wtns second.wtns
+
+The exit code is 0 only if every signal is proved to be unique and there are no findings.";
+
+#[derive(Debug, clap::Args)]
+#[command(after_help = EXAMPLES)]
+pub(crate) struct Audit {
+    /// Name of the statement, as in `zk-prove list`; or use --r1cs
+    #[arg(required_unless_present = "r1cs")]
+    app: Option<String>,
+    /// Constraints of any circuit, a .r1cs file
+    #[arg(long, value_name = "FILE", conflicts_with = "app")]
+    r1cs: Option<PathBuf>,
+    /// Valid witness, from which the audit searches for a second one. Use test values: findings show them
+    #[arg(long, value_name = "FILE", requires = "r1cs")]
+    wtns: Option<PathBuf>,
+    /// Names of the signals, from `circom --sym`. Default: the .sym file beside the .r1cs file
+    #[arg(long, value_name = "FILE", requires = "r1cs")]
+    sym: Option<PathBuf>,
+    /// Write the second witness, if one is found, to this new file
+    #[arg(long, value_name = "FILE", requires = "wtns")]
+    second_wtns: Option<PathBuf>,
+}
+
+pub(super) fn run(arguments: &Audit, output: Output) -> Result<Outcome, CliError> {
+    let report = if let Some(path) = &arguments.r1cs {
+        of_files(path, arguments)?
     } else {
-        let app = statements::find(app.unwrap_or_default())?;
+        let app = statements::find(arguments.app.as_deref().unwrap_or_default())?;
         let (circuit, wires) = app.sampled()?;
         audit(&circuit, &app.audit_options(), Some(&wires))?
     };
     output.print(&report)?;
     Ok(Outcome::of(report.is_clean()))
+}
+
+fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
+    if let Some(second) = &arguments.second_wtns {
+        paths::refuse_existing(second)?;
+    }
+    let (circuit, labels) = r1cs::read(&paths::map(path)?).map_err(CliError::file(path))?;
+    let witness = arguments.wtns.as_deref().map(read_witness).transpose()?;
+    let mut notes = Vec::new();
+    let beside = path.with_extension("sym");
+    let names = match &arguments.sym {
+        Some(sym) => names(sym, &labels)?,
+        None if beside.exists() => names(&beside, &labels).unwrap_or_else(|error| {
+            notes.push(format!("the signals have no names: {error}"));
+            BTreeMap::new()
+        }),
+        None => BTreeMap::new(),
+    };
+    let options = AuditOptions {
+        names,
+        removed_inputs: labels.private_inputs - circuit.private_inputs,
+        ..AuditOptions::default()
+    };
+    let mut report = audit(&circuit, &options, witness.as_deref().map(Vec::as_slice))?;
+    if let (Some(witness), Some(path)) = (&witness, &arguments.second_wtns)
+        && let Some(second) = report.findings.iter().find_map(|f| f.second_witness(witness))
+    {
+        let mut bytes = Zeroizing::new(Vec::new());
+        wtns::write(&Zeroizing::new(second), &mut *bytes).map_err(CliError::io("write", path))?;
+        secrets::write_new(path, &bytes)?;
+        notes.push(format!(
+            "the second witness is in {}. `zk-prove groth16 prove` creates a valid proof from it",
+            path.display()
+        ));
+    }
+    report.notes.extend(notes);
+    Ok(report)
+}
+
+fn read_witness(path: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
+    let bytes = Zeroizing::new(paths::read(path)?);
+    let wires = wtns::read(&bytes).map_err(CliError::file(path))?;
+    Ok(Zeroizing::new(wires))
+}
+
+fn names(path: &Path, labels: &Labels) -> Result<BTreeMap<u32, String>, CliError> {
+    let bytes = paths::map(path)?;
+    read_names(&String::from_utf8_lossy(&bytes), labels).map_err(CliError::file(path))
 }

@@ -1,7 +1,7 @@
 //! Runs the commands.
 
 mod applications;
-mod audit;
+pub(crate) mod audit;
 mod ceremony;
 mod export;
 mod files;
@@ -64,9 +64,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
             public,
         } => statement::verify(&app, &keys, &proof, &public, output),
         Command::Export(what) => export::run(what, output),
-        Command::Audit { app, r1cs, wtns } => {
-            audit::run(app.as_deref(), r1cs.as_deref(), wtns.as_deref(), output)
-        }
+        Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { file } => inspect::run(&file, output),
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),

@@ -19,40 +19,33 @@ fn decomposition_into_254_bits_is_not_unique() {
     let mut circuit = Circuit::new(&[], &[77]);
     let bits = circuit.bits(&wire(1), 254);
     let report = circuit.audit();
-    assert_eq!(undecided(&report), bits);
+    assert_eq!(free(&report)[0], bits[0]);
     assert_eq!(classes(&report), [FindingKind::WideDecomposition]);
-    assert_eq!(report.findings[0].wires, bits);
-
-    // The second solution: the bits of 77 + r.
-    let mut other = BigUint::from(Fr::MODULUS) + 77_u8;
-    let mut values = circuit.values.clone();
-    for bit in bits {
-        values[bit as usize] = Fr::from(other.bit(0));
-        other >>= 1;
-    }
-    assert_ne!(values, circuit.values);
-    assert_eq!(circuit.r1cs().first_unsatisfied(&values), None);
+    let second = report.findings[0].second_witness(&circuit.values);
+    let other = BigUint::from(Fr::MODULUS) + 77_u8;
+    let expected: Vec<Fr> = (0..254).map(|i| Fr::from(other.bit(i))).collect();
+    assert_eq!(second.expect("there is one")[2..], expected);
 }
 
 #[test]
-fn comparison_that_needs_254_bits_is_reported() {
+fn comparison_that_needs_254_bits_is_not_proved_unique() {
     // x < y for numbers of 253 bits: the bits of x + 2^253 - y, of which there are 254.
     let mut circuit = Circuit::new(&[], &[5, 9]);
     let power = Fr::from(2_u8).pow([253]);
     let difference = plus(&minus(&wire(1), &wire(2)), &vec![(0, power)]);
     circuit.bits(&difference, 254);
-    assert_eq!(classes(&circuit.audit()), [FindingKind::WideDecomposition]);
+    assert_eq!(circuit.audit().gaps[0].rule, MissingRule::WideBits);
 }
 
 #[test]
-fn digits_with_one_unconstrained_bit_are_not_proved_unique() {
+fn digits_with_one_unconstrained_bit_have_a_second_witness() {
     let mut circuit = Circuit::new(&[], &[6]);
     let bits = circuit.bits(&wire(1), 3);
     for boolean in 0..3 {
-        assert_eq!(undecided(&circuit.without(boolean).audit()), bits);
+        assert!(free(&circuit.without(boolean).audit()).contains(&bits[boolean]));
     }
     let sum = 3;
-    assert_eq!(undecided(&circuit.without(sum).audit()), bits);
+    assert_eq!(free(&circuit.without(sum).audit()), bits);
 }
 
 #[test]
@@ -135,12 +128,8 @@ fn bit_decomposition_with_a_modulus_check_is_unique() {
     for bit in lacking.step_by(25) {
         let row = comparison + usize::try_from(bit).expect("small");
         let report = circuit.without(row).audit();
-        assert_eq!(
-            classes(&report),
-            [FindingKind::WideDecomposition],
-            "without row {row}"
-        );
-        assert_eq!(undecided(&report)[..254], bits);
+        assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
+        assert_eq!(report.gaps[0].rule, MissingRule::WideBits);
     }
 }
 
@@ -165,7 +154,7 @@ fn audit_recognises_a_bit_written_as_a_linear_combination() {
     circuit.assert(minus(&middle, &one()), middle, Vec::new());
     assert!(circuit.audit().is_clean());
     for bit in 0..=bits.len() {
-        assert_eq!(undecided(&circuit.without(bit).audit()), bits);
+        assert_eq!(circuit.without(bit).audit().decided, 0);
     }
 }
 
@@ -184,5 +173,5 @@ fn audit_recognises_a_bit_that_a_flag_can_force_to_zero() {
     }
     circuit.assert(weighted(&bits), one(), wire(1));
     assert!(circuit.audit().is_clean());
-    assert_eq!(undecided(&circuit.without(0).audit()), bits);
+    assert_eq!(circuit.without(0).audit().decided, 0);
 }

@@ -1,7 +1,10 @@
 //! Tests of the audit with small circuits: each is audited in a correct version and in a version with a bug.
 
 mod bits;
+mod curves;
+mod integers;
 mod patterns;
+mod reports;
 mod uniqueness;
 mod whole;
 
@@ -78,6 +81,12 @@ impl Circuit {
         out
     }
 
+    fn quotient(&mut self, dividend: &Sum, divisor: &Sum) -> u32 {
+        let quotient = self.hint(self.value(dividend) / self.value(divisor));
+        self.assert(wire(quotient), divisor.clone(), dividend.clone());
+        quotient
+    }
+
     fn bit(&mut self, value: Fr) -> u32 {
         let bit = self.hint(value);
         self.assert(wire(bit), minus(&wire(bit), &one()), Vec::new());
@@ -144,6 +153,14 @@ impl Circuit {
     fn audit_with(&self, scope: &AuditOptions) -> Report {
         let report = audit(&self.r1cs(), scope, Some(&self.values)).expect("a sound circuit");
         println!("{report}");
+        for finding in &report.findings {
+            if let Some(second) = finding.second_witness(&self.values) {
+                assert_eq!(self.r1cs().first_unsatisfied(&second), None);
+                let inputs = ..=(self.public + self.private) as usize;
+                let changes_an_input = finding.kind == FindingKind::UnboundedComparison;
+                assert_eq!(second[inputs] != self.values[inputs], changes_an_input);
+            }
+        }
         report
     }
 
@@ -157,6 +174,11 @@ impl Circuit {
 fn weighted(bits: &[u32]) -> Sum {
     let weights = std::iter::successors(Some(Fr::one()), |k| Some(*k + k));
     bits.iter().copied().zip(weights).collect()
+}
+
+fn assert_documented(report: &Report) {
+    let docs = std::fs::read_to_string("../../../docs/zk-audit.md").expect("the page exists");
+    assert!(docs.contains(&format!("```text\n{report}```")), "{report}");
 }
 
 fn classes(report: &Report) -> Vec<FindingKind> {

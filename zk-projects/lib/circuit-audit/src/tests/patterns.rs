@@ -62,14 +62,8 @@ fn unused_public_input_is_found() {
 
     circuit.assert(wire(2), one(), wire(2));
     let found = classes(&circuit.audit());
-    assert_eq!(
-        found,
-        [
-            FindingKind::UnusedPublicInput,
-            FindingKind::ConstantConstraint
-        ],
-        "x = x does not constrain x"
-    );
+    let expected = [FindingKind::UnusedPublicInput];
+    assert_eq!(found, expected, "x = x does not constrain x");
 
     circuit.rows.pop();
     circuit.product(&wire(2), &wire(2));
@@ -107,7 +101,7 @@ fn declared_input_range_that_is_not_enforced_is_reported() {
 }
 
 #[test]
-fn a_constraint_that_repeats_another_is_found() {
+fn a_constraint_that_repeats_another_is_noted() {
     let mut circuit = Circuit::new(&[3], &[5]);
     let product = circuit.product(&wire(1), &wire(2));
     circuit.assert(
@@ -116,16 +110,17 @@ fn a_constraint_that_repeats_another_is_found() {
         times(6, &wire(product)),
     );
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::DuplicateConstraint]);
-    assert_eq!(report.findings[0].constraints, [0, 1]);
+    assert!(report.is_clean());
+    assert!(report.notes[0].ends_with("repeat an earlier one: 1"));
 }
 
 #[test]
-fn a_constraint_without_wires_is_found() {
+fn a_constraint_that_never_holds_is_found() {
     let mut circuit = Circuit::new(&[3], &[5]);
     circuit.product(&wire(1), &wire(2));
-    circuit.assert(number(2), number(3), number(6));
-    assert_eq!(classes(&circuit.audit()), [FindingKind::ConstantConstraint]);
+    circuit.assert(number(2), number(3), number(7));
+    let report = audit(&circuit.r1cs(), &AuditOptions::default(), None).expect("well formed");
+    assert_eq!(classes(&report), [FindingKind::ConstantConstraint]);
 }
 
 #[test]

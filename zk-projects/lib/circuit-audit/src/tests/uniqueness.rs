@@ -25,7 +25,7 @@ fn assigned_but_unconstrained_signal_is_found() {
     assert!(
         report.findings[0]
             .explanation
-            .contains("that satisfy every constraint")
+            .contains("satisfies every constraint")
     );
 }
 
@@ -46,12 +46,14 @@ fn quotient_of_zero_by_zero_is_not_unique() {
     let mut circuit = Circuit::new(&[0, 0], &[]);
     let quotient = circuit.hint(Fr::from(4_u8));
     circuit.assert(wire(2), wire(quotient), wire(1));
+    assert_eq!(undecided(&circuit.audit()), [quotient], "it has no effect");
+    let square = circuit.product(&wire(quotient), &wire(quotient));
     let report = circuit.audit();
-    assert_eq!(free(&report), [quotient]);
+    assert_eq!(free(&report), [quotient, square]);
     assert!(
         report.findings[0]
             .explanation
-            .contains("that satisfy every constraint")
+            .contains("satisfies every constraint")
     );
 }
 
@@ -108,22 +110,17 @@ fn square_root_is_not_unique() {
     let root = circuit.hint(Fr::from(5_u8));
     circuit.assert(wire(root), wire(root), wire(1));
     let report = circuit.audit();
-    assert_eq!(undecided(&report), [root]);
-    assert_eq!(
-        report.local_search,
-        LocalSearch::NoneFound,
-        "the other root is not near"
-    );
+    assert_eq!(free(&report), [root]);
+    assert_eq!(report.findings[0].changes[0].to, -Fr::from(5_u8));
 }
 
 #[test]
-fn audit_report_explains_the_limits_of_the_analysis() {
+fn freedom_that_ends_at_first_order_is_not_reported() {
     let mut circuit = Circuit::new(&[0], &[]);
     let root = circuit.hint(Fr::zero());
     circuit.assert(wire(root), wire(root), wire(1));
     let report = circuit.audit();
-    assert_eq!(classes(&report), [FindingKind::Underconstrained]);
-    assert!(report.findings[0].explanation.contains("to first order"));
+    assert_eq!((undecided(&report), classes(&report)), (vec![root], vec![]));
 }
 
 const SMALL: [i64; 4] = [-1, 0, 1, 2];

@@ -154,8 +154,5 @@ fn audit_report_matches_the_documented_example() {
         names: BTreeMap::from(names),
         ..AuditOptions::default()
     };
-    let docs = std::fs::read_to_string("../../../docs/zk-audit.md")
-        .expect("the documentation page exists");
-    let report = circuit.audit_with(&scope).to_string();
-    assert!(docs.contains(&format!("```text\n{report}```")), "{report}");
+    assert_documented(&circuit.audit_with(&scope));
 }

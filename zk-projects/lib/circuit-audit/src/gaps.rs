@@ -1,0 +1,154 @@
+//! Finds the places at which the proof of uniqueness stops.
+//!
+//! One undecided wire leaves every wire undecided that is computed from it. To find the causes, the audit assumes that one wire of the most
+//! nearly solved relation is unique, continues the propagation, and repeats this. The result only guides the reader and the search for a
+//! second witness. No verdict depends on it.
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BinaryHeap};
+
+use super::report::{GapGroup, MissingRule};
+use super::system::{Places, Relation, System};
+use super::unique::Spread;
+use super::{curve, names};
+
+/// A place at which no rule applies.
+#[derive(Debug)]
+pub(super) struct Gap {
+    /// The relation, or `None` for a wire without relations.
+    pub(super) relation: Option<u32>,
+    /// The undecided wires of the relation. The first is the most likely to be a hint. Bits of one number are ordered from the lowest.
+    pub(super) wires: Vec<u32>,
+    pub(super) rule: MissingRule,
+    /// Number of wires that the assumption decides.
+    signals: usize,
+}
+
+#[derive(Debug)]
+pub(super) struct Gaps {
+    pub(super) gaps: Vec<Gap>,
+    /// All wires, each after the wires from which it is computed.
+    pub(super) order: Vec<u32>,
+}
+
+impl Gaps {
+    /// Continues a propagation until all wires are decided.
+    pub(super) fn new(mut spread: Spread<'_>) -> Self {
+        let system = spread.system;
+        let mut gaps: Vec<Gap> = Vec::new();
+        let mut nearest = BinaryHeap::new();
+        // Outputs are seldom the cause, so they come last.
+        let mut unreached = (system.inputs.end..system.wires).chain(1..system.inputs.start);
+        let mut seen = 1;
+        loop {
+            for wire in &spread.order[seen..] {
+                for (index, _) in system.relations_of(*wire) {
+                    if spread.open_wires(index) > 0 {
+                        nearest.push(Reverse((distance(&spread, index), index)));
+                    }
+                }
+            }
+            seen = spread.order.len();
+            let mut relations = std::iter::from_fn(|| nearest.pop());
+            let gap = relations.find_map(|Reverse((_, index))| at_relation(&spread, index));
+            let Some(mut gap) = gap.or_else(|| unreached.find_map(|w| at_wire(&spread, w))) else {
+                break;
+            };
+            let before = spread.unique.harmless.len();
+            spread.assume(match gap.rule {
+                MissingRule::WideBits => &gap.wires,
+                _ => &gap.wires[..1],
+            });
+            let own = spread.order[seen..].iter();
+            gap.signals = own.filter(|wire| **wire < system.own_wires).count();
+            gap.signals += spread.unique.harmless.len() - before;
+            match gaps.last_mut() {
+                Some(last) if last.relation == gap.relation => last.signals += gap.signals,
+                _ => gaps.push(gap),
+            }
+        }
+        let mut order = spread.order;
+        order.extend(spread.unique.harmless);
+        Self { gaps, order }
+    }
+
+    /// Returns the gaps by component and missing rule, those with the most undecided wires first.
+    pub(super) fn groups(&self, system: &System, names: &BTreeMap<u32, String>) -> Vec<GapGroup> {
+        let mut groups = BTreeMap::new();
+        for gap in &self.gaps {
+            let wire = gap.wires.iter().find(|wire| **wire < system.own_wires);
+            let name = wire.and_then(|wire| names.get(wire));
+            let component = name.map(|name| names::component(name));
+            let key = (component.clone(), gap.rule);
+            let group = groups.entry(key).or_insert_with(|| GapGroup {
+                component,
+                rule: gap.rule,
+                places: 0,
+                signals: 0,
+                wire: wire.copied(),
+                constraint: gap.relation.map(|relation| system.constraint(relation)),
+            });
+            group.places += 1;
+            group.signals += gap.signals;
+        }
+        let mut groups: Vec<GapGroup> = groups.into_values().collect();
+        groups.sort_by_key(|group| Reverse(group.signals));
+        groups
+    }
+}
+
+/// Returns the number of undecided wires of a relation. The bits of a wide decomposition count as one.
+fn distance(spread: &Spread<'_>, index: u32) -> usize {
+    let open = spread.open_wires(index);
+    wide_bits(spread, index).map_or(open, |_| 1)
+}
+
+/// Returns the bits of a wide decomposition if they are the only undecided wires of the relation.
+fn wide_bits<'a>(spread: &Spread<'a>, index: u32) -> Option<&'a [u32]> {
+    let mut chains = spread.chains.iter();
+    let chain = chains.find(|chain| chain.constraint == index)?;
+    let is_open = |bit: &u32| !spread.unique.is_known(*bit);
+    (chain.bits.len() == spread.open_wires(index) && chain.bits.iter().all(is_open))
+        .then_some(&chain.bits)
+}
+
+fn at_wire(spread: &Spread<'_>, wire: u32) -> Option<Gap> {
+    let first = spread.system.relations_of(wire).next();
+    (!spread.unique.is_decided(wire)).then(|| Gap {
+        relation: first.map(|(index, _)| index),
+        wires: vec![wire],
+        rule: MissingRule::Unconnected,
+        signals: 0,
+    })
+}
+
+fn at_relation(spread: &Spread<'_>, index: u32) -> Option<Gap> {
+    if spread.open_wires(index) == 0 {
+        return None;
+    }
+    let (system, facts) = (spread.system, spread.facts);
+    let relation = &system.relations[index as usize];
+    let mut open = relation.wires();
+    open.retain(|(wire, _)| !spread.unique.is_decided(*wire));
+    open.sort_by_key(|(wire, places)| (!facts.is_bit(*wire), !places.a && !places.b));
+    let mut wires: Vec<u32> = open.iter().map(|(wire, _)| *wire).collect();
+    let is_bounded = |wire: u32| facts.bound(wire).is_some();
+    let rule = match (relation, open.as_slice(), wide_bits(spread, index)) {
+        (_, [], _) => return None,
+        (_, _, Some(bits)) => {
+            wires = bits.to_vec();
+            MissingRule::WideBits
+        }
+        (_, [(_, Places { a: true, b: true, .. })], _) => MissingRule::SquareRoot,
+        (_, [(wire, _)], _) if curve::is_slope(system, *wire) => MissingRule::CurveSlope,
+        (Relation::Product { .. }, [_], _) => MissingRule::Division,
+        (_, [(q, _), (r, _)], _) if is_bounded(*q) && is_bounded(*r) => MissingRule::Remainder,
+        _ => MissingRule::SeveralUnknowns,
+    };
+    Some(Gap {
+        relation: Some(index),
+        wires,
+        rule,
+        signals: 0,
+    })
+}

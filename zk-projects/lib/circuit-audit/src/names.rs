@@ -1,0 +1,50 @@
+//! Names of signals from circom's `.sym` file. Each line is `label,wire,component,name`; the wire of a removed signal is -1.
+
+use std::collections::BTreeMap;
+
+use proof::files::r1cs::Labels;
+
+/// An error in a `.sym` file. Lines are numbered from 1.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum NamesError {
+    /// A line does not have the four fields of a `.sym` file.
+    #[error("line {0} is not `label,wire,component,name`: pass the file that `circom --sym` wrote")]
+    Malformed(usize),
+    /// A line gives a wire another label than the `.r1cs` file does.
+    #[error("line {0} does not match the .r1cs file: create both files with `circom --r1cs --sym`")]
+    OtherCircuit(usize),
+}
+
+/// Returns the name of each wire, for [`AuditOptions::names`](crate::AuditOptions::names). `labels` come from the `.r1cs` file.
+///
+/// # Errors
+///
+/// [`NamesError`].
+pub fn read_names(sym: &str, labels: &Labels) -> Result<BTreeMap<u32, String>, NamesError> {
+    let mut names = BTreeMap::new();
+    for (number, line) in (1..).zip(sym.lines()) {
+        let fields: Vec<&str> = line.splitn(4, ',').collect();
+        let [label, wire, _, name] = fields[..] else {
+            return Err(NamesError::Malformed(number));
+        };
+        if wire == "-1" {
+            continue;
+        }
+        let (Ok(label), Ok(wire)) = (label.parse::<u64>(), wire.parse::<u32>()) else {
+            return Err(NamesError::Malformed(number));
+        };
+        if labels.of_wire.get(wire as usize) != Some(&label) {
+            return Err(NamesError::OtherCircuit(number));
+        }
+        names.insert(wire, name.escape_debug().to_string());
+    }
+    Ok(names)
+}
+
+/// Returns the component of a signal without indexes: `main.adders[].sum` for `main.adders[3].sum.out[0]`.
+pub(super) fn component(name: &str) -> String {
+    let path = name.rsplit_once('.').map_or(name, |(path, _)| path);
+    let parts = path.split('[');
+    let parts = parts.map(|part| part.find(']').map_or(part, |end| &part[end..]));
+    parts.collect::<Vec<_>>().join("[")
+}

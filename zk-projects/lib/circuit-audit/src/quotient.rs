@@ -1,0 +1,137 @@
+//! Divisions in the field: `divisor * q = dividend` has at most one solution `q`, unless divisor and dividend are both zero.
+//!
+//! To show that they are never both zero, the audit writes them as polynomials in the wires from which they were computed. This decides
+//! the addition on a complete twisted Edwards curve, such as circomlib's `BabyAdd`, even for operands that are not on the curve (compare
+//! Bernstein and Lange, *Faster addition and doubling on elliptic curves*, 2007, theorem 3.3).
+
+use std::collections::BTreeMap;
+
+use ark_bn254::Fr;
+use ark_ff::{Field, Zero};
+
+use super::system::{Lc, Relation, coefficient, inverse, scaled};
+
+/// Number of times that wires are replaced by their definitions.
+const DEPTH: usize = 3;
+/// Largest number of terms of a polynomial.
+const MAX_TERMS: usize = 32;
+
+/// A product of wires, ascending, with repetitions. The empty product is 1.
+type Monomial = Vec<u32>;
+
+/// The monomials of a polynomial with their coefficients, none of which is zero.
+type Polynomial = BTreeMap<Monomial, Fr>;
+
+/// Returns whether no witness makes both linear combinations zero. `definition` returns a relation that contains the wire only outside its
+/// factors. Every relation holds in every witness, so replacing a wire by its definition does not change the value of a polynomial.
+pub(super) fn are_never_both_zero<'a>(
+    divisor: &Lc,
+    dividend: &Lc,
+    definition: &impl Fn(u32) -> Option<&'a Relation>,
+) -> bool {
+    let forms = |lc: &Lc| -> Vec<Polynomial> {
+        let forms = std::iter::successors(Some(polynomial(lc)), |p| expanded(p, definition));
+        forms.take(DEPTH + 1).collect()
+    };
+    let dividends = forms(dividend);
+    forms(divisor).iter().any(|p| {
+        let excludes = |q| has_no_common_root(p, q) || has_no_common_root(q, p);
+        dividends.iter().any(excludes)
+    })
+}
+
+fn has_no_common_root(p: &Polynomial, q: &Polynomial) -> bool {
+    differs_by_a_constant(p, q) || is_constant_at_roots(p, q) || needs_missing_root(p, q)
+}
+
+/// Returns whether `p - k q` is a constant other than zero for some `k`. At a common root it would be zero.
+fn differs_by_a_constant(p: &Polynomial, q: &Polynomial) -> bool {
+    let k = q.last_key_value().and_then(|(m, k)| Some(*p.get(m)? / k));
+    let k = k.unwrap_or_default();
+    let mut difference = p.clone();
+    for (monomial, coefficient) in q {
+        add(&mut difference, monomial.clone(), -k * coefficient);
+    }
+    difference.len() == 1 && difference.contains_key(&Monomial::new())
+}
+
+/// Returns whether `q` is a monomial, and `p` is a constant other than zero plus terms that contain all wires of `q`. If `q` is zero, one
+/// of these wires is zero, and `p` is that constant.
+fn is_constant_at_roots(p: &Polynomial, q: &Polynomial) -> bool {
+    let (1, Some(wires)) = (q.len(), q.keys().next()) else {
+        return false;
+    };
+    let vanishes = |monomial: &Monomial| wires.iter().all(|wire| monomial.contains(wire));
+    p.contains_key(&Monomial::new()) && p.keys().skip(1).all(vanishes)
+}
+
+/// Returns whether `p = c + d u v` and `q = a u + b v` for monomials `u` and `v`, and `b c / (a d)` is not a square.
+///
+/// `q = 0` gives `v = -a u / b`. Then `p = 0` gives `u^2 = b c / (a d)`.
+fn needs_missing_root(p: &Polynomial, q: &Polynomial) -> bool {
+    let (p, q): (Vec<_>, Vec<_>) = (p.iter().collect(), q.iter().collect());
+    let (&[(one, c), (uv, d)], &[(u, a), (v, b)]) = (p.as_slice(), q.as_slice()) else {
+        return false;
+    };
+    // `a b c d` is `b c / (a d)` times a square.
+    one.is_empty() && *uv == times(u, v) && (*a * b * c * d).legendre().is_qnr()
+}
+
+fn polynomial(lc: &Lc) -> Polynomial {
+    let monomial = |wire: u32| if wire == 0 { Vec::new() } else { vec![wire] };
+    lc.iter().map(|&(wire, k)| (monomial(wire), k)).collect()
+}
+
+/// Replaces each wire that has a definition. Returns `None` if the result is too large.
+fn expanded<'a>(
+    p: &Polynomial,
+    definition: &impl Fn(u32) -> Option<&'a Relation>,
+) -> Option<Polynomial> {
+    let of_wire = |wire: u32| {
+        let Some((a, b, c)) = definition(wire).map(Relation::parts) else {
+            return Some(polynomial(&vec![(wire, Fr::ONE)]));
+        };
+        let k = inverse(coefficient(c, wire));
+        let mut value = product(&polynomial(&scaled(a, k)), &polynomial(b))?;
+        for (monomial, coefficient) in polynomial(&scaled(c, -k)) {
+            add(&mut value, monomial, coefficient);
+        }
+        value.remove([wire].as_slice());
+        Some(value)
+    };
+    let mut result = Polynomial::new();
+    for (monomial, k) in p {
+        let mut term = polynomial(&vec![(0, *k)]);
+        for wire in monomial {
+            term = product(&term, &of_wire(*wire)?)?;
+        }
+        term.into_iter().for_each(|(m, k)| add(&mut result, m, k));
+    }
+    (result.len() <= MAX_TERMS).then_some(result)
+}
+
+fn product(p: &Polynomial, q: &Polynomial) -> Option<Polynomial> {
+    if p.len() * q.len() > MAX_TERMS {
+        return None;
+    }
+    let mut result = Polynomial::new();
+    for (u, a) in p {
+        for (v, b) in q {
+            add(&mut result, times(u, v), *a * b);
+        }
+    }
+    Some(result)
+}
+
+fn times(u: &Monomial, v: &Monomial) -> Monomial {
+    let mut wires = [u.as_slice(), v].concat();
+    wires.sort_unstable();
+    wires
+}
+
+fn add(p: &mut Polynomial, monomial: Monomial, k: Fr) {
+    let total = p.remove(&monomial).unwrap_or_default() + k;
+    if !total.is_zero() {
+        p.insert(monomial, total);
+    }
+}

@@ -1,0 +1,120 @@
+//! Comparisons of bits with a constant by a sum, as in circomlib's `CompConstant` and `AliasCheck`.
+//!
+//! Each pair of bits contributes a *part* to a sum: 0 if it equals the constant's pair, `2^i` if it is less, and `2^128 - 2^i` if it is
+//! greater. The sum is split into bits, and bit 127 must be 0. The audit does not rely on these details. It uses this rule:
+//!
+//! Take a linear equation in which each wire has a truth table ([`super::tables`]). If the magnitudes of its terms add up to less than the
+//! field modulus r, the equation holds for integers, and therefore modulo every number. Replace each term by its residue nearest to zero.
+//! If the interval of the possible sums contains no multiple of that number, the equation has no solution.
+
+use std::collections::{BTreeSet, HashMap};
+
+use ark_bn254::Fr;
+use ark_ff::Zero;
+use num_bigint::BigInt;
+
+use super::facts::{has_multiple, modulus, signed};
+use super::system::{Lc, System, eliminated, inverse};
+use super::tables::{Table, Tables};
+
+/// Largest number of moduli that are tried for one equation.
+const MAX_MODULI: usize = 4;
+
+/// An equation that holds in every witness: the sum of the terms is a multiple of `modulus`.
+pub(super) struct Congruence {
+    terms: Vec<Table<BigInt>>,
+    modulus: BigInt,
+}
+
+impl Congruence {
+    /// Returns whether the congruence has no solution in which the bits have the given values.
+    pub(super) fn excludes(&self, values: &HashMap<u32, Fr>) -> bool {
+        let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
+        for Table { bits, rows } in &self.terms {
+            let (mut given, mut ones) = (0, 0);
+            for (at, bit) in bits.iter().enumerate() {
+                if let Some(value) = values.get(bit) {
+                    given |= 1 << at;
+                    ones |= usize::from(!value.is_zero()) << at;
+                }
+            }
+            let possible = rows.iter().enumerate();
+            let possible = possible.filter(|(row, _)| row & given == ones);
+            let possible = possible.map(|(_, value)| value);
+            low += possible.clone().min().expect("one row has these bits");
+            high += possible.max().expect("one row has these bits");
+        }
+        !has_multiple(&low, &high, &self.modulus)
+    }
+}
+
+/// Returns congruences for the sums of parts that are functions of `bits`.
+pub(super) fn congruences(system: &System, tables: &Tables, bits: &[u32]) -> Vec<Congruence> {
+    let bits: BTreeSet<u32> = bits.iter().copied().collect();
+    let is_part = |wire: u32| {
+        let is_of_bits = |table: &Table<Fr>| table.bits.iter().any(|bit| bits.contains(bit));
+        !bits.contains(&wire) && tables.get(wire).is_some_and(is_of_bits)
+    };
+    let relations = bits.iter().flat_map(|bit| system.relations_of(*bit));
+    let neighbours = relations.filter(|(_, relation)| relation.parts().2.len() < bits.len());
+    let neighbours = neighbours.flat_map(|(_, relation)| relation.parts().2);
+    let parts: BTreeSet<u32> = neighbours.map(|(wire, _)| *wire).collect();
+    let parts = parts.into_iter().filter(|wire| is_part(*wire));
+    let sums: BTreeSet<&Lc> = parts.flat_map(|w| system.linear_relations_of(w)).collect();
+    let mut congruences = Vec::new();
+    for sum in sums {
+        // The total of the parts may be a wire of its own, which another relation splits into bits.
+        let equations = match sum.iter().find(|(wire, _)| tables.get(*wire).is_none()) {
+            None => vec![sum.clone()],
+            Some(&(total, _)) => {
+                let others = system.linear_relations_of(total);
+                others.map(|lc| eliminated(sum, total, lc)).collect()
+            }
+        };
+        for equation in equations {
+            let unit = equation.iter().find(|(wire, _)| is_part(*wire));
+            let terms = unit.and_then(|(_, unit)| integer_terms(tables, &equation, *unit));
+            congruences.extend(terms.iter().flat_map(|terms| reduced(terms)));
+        }
+    }
+    congruences
+}
+
+/// Returns the terms of the equation, divided by `unit`, as integers. Returns `None` unless their sum is always between -r and r.
+fn integer_terms(tables: &Tables, equation: &Lc, unit: Fr) -> Option<Vec<Table<BigInt>>> {
+    let scale = inverse(unit);
+    let term = |&(wire, k): &(u32, Fr)| {
+        let Table { bits, rows } = tables.get(wire)?;
+        let rows = rows.iter().map(|value| signed(k * scale * value)).collect();
+        let bits = bits.clone();
+        Some(Table { bits, rows })
+    };
+    let terms: Vec<Table<BigInt>> = equation.iter().map(term).collect::<Option<_>>()?;
+    let largest = terms
+        .iter()
+        .filter_map(|term| term.rows.iter().map(BigInt::magnitude).max());
+    (BigInt::from(largest.sum::<num_bigint::BigUint>()) < modulus()).then_some(terms)
+}
+
+/// Returns the equation modulo `2^(i + 1)` for each `i` at which its bits have a gap: the weight `2^(i - 1)` occurs, and `2^i` does not.
+fn reduced(terms: &[Table<BigInt>]) -> Vec<Congruence> {
+    let weights = terms.iter().filter_map(|term| match term.rows.as_slice() {
+        [zero, weight] if zero.is_zero() => weight.trailing_zeros(),
+        _ => None,
+    });
+    let weights: BTreeSet<u64> = weights.collect();
+    let gaps = weights.iter().filter(|i| !weights.contains(&(*i + 1)));
+    let congruence = |below: &u64| {
+        let half = BigInt::from(1) << (below + 1);
+        let modulus: BigInt = &half * 2;
+        let mask = &modulus - 1;
+        let nearest = |value: &BigInt| ((value + &half) & &mask) - &half;
+        let reduce = |term: &Table<BigInt>| Table {
+            bits: term.bits.clone(),
+            rows: term.rows.iter().map(nearest).collect(),
+        };
+        let terms = terms.iter().map(reduce).collect();
+        Congruence { terms, modulus }
+    };
+    gaps.take(MAX_MODULI).map(congruence).collect()
+}

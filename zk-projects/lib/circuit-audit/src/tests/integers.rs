@@ -1,0 +1,143 @@
+//! Comparisons, divisions and roots of integers.
+
+use super::*;
+
+/// Adds circomlib's `LessThan(bits)`, and returns its result.
+fn less_than(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) -> u32 {
+    let offset = vec![(0, Fr::from(2_u8).pow([u64::from(bits)]))];
+    let number = circuit.product(&minus(&plus(x, &offset), y), &one());
+    let bits = circuit.bits(&wire(number), usize::from(bits) + 1);
+    circuit.product(&minus(&one(), &wire(bits[bits.len() - 1])), &one())
+}
+
+fn assert_less(circuit: &mut Circuit, x: &Sum, y: &Sum, bits: u8) {
+    let is_less = less_than(circuit, x, y, bits);
+    circuit.assert(wire(is_less), one(), one());
+}
+
+/// Returns a circuit for 1000 / 7 with the quotient 3 and the remainder 4. It accepts remainders below `divisor + slack`.
+fn division(divisor: &Sum, quotient_bits: usize, slack: i64, in_one: bool) -> Circuit {
+    let mut circuit = Circuit::new(&[1000, 7], &[]);
+    let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
+    if in_one {
+        circuit.assert(quotient.clone(), divisor.clone(), minus(&wire(1), &rest));
+    } else {
+        let product = wire(circuit.product(&quotient, divisor));
+        circuit.assert(plus(&product, &rest), one(), wire(1));
+    }
+    circuit.bits(&quotient, quotient_bits);
+    circuit.bits(&rest, 8);
+    circuit.bits(&wire(2), 8);
+    assert_less(&mut circuit, &rest, &plus(divisor, &number(slack)), 9);
+    circuit
+}
+
+#[test]
+fn division_is_unique_only_if_the_remainder_is_less_than_the_divisor() {
+    for in_one in [true, false] {
+        assert!(division(&wire(2), 16, 0, in_one).audit().is_clean());
+        assert!(undecided(&division(&wire(2), 16, 1, in_one).audit()).contains(&3));
+    }
+    assert!(division(&number(7), 16, 0, true).audit().is_clean());
+    assert!(undecided(&division(&number(7), 16, 1, true).audit()).contains(&3));
+}
+
+#[test]
+fn division_whose_product_can_overflow_is_not_proved_unique() {
+    assert!(division(&wire(2), 245, 0, true).audit().is_clean());
+    let report = division(&wire(2), 246, 0, true).audit();
+    assert_eq!(report.gaps[0].rule, MissingRule::Remainder);
+}
+
+#[test]
+fn second_quotient_is_shown_and_satisfies_the_constraints() {
+    let circuit = division(&wire(2), 16, 100, true);
+    let scope = AuditOptions {
+        names: BTreeMap::from([(3, "main.quotient".into()), (4, "main.rest".into())]),
+        ..AuditOptions::default()
+    };
+    let text = circuit.audit_with(&scope).to_string();
+    assert!(text.contains("(main.quotient): 141 is accepted instead of 142"));
+    assert!(text.contains("(main.rest): 13 is accepted instead of 6"));
+}
+
+#[test]
+fn square_root_is_unique_only_below_half_the_modulus() {
+    for (bits, is_unique) in [(252, true), (253, false)] {
+        let mut circuit = Circuit::new(&[25], &[]);
+        let root = circuit.hint(Fr::from(5_u8));
+        circuit.assert(wire(root), wire(root), wire(1));
+        circuit.bits(&wire(root), bits);
+        assert_eq!(circuit.audit().is_clean(), is_unique, "{bits} bits");
+    }
+}
+
+#[test]
+fn comparison_of_a_private_input_without_a_range_is_reported() {
+    let mut circuit = Circuit::new(&[9], &[5]);
+    assert_less(&mut circuit, &wire(2), &wire(1), 8);
+    let report = circuit.audit();
+    assert_eq!(classes(&report), [FindingKind::UnboundedComparison]);
+    assert_eq!(report.findings[0].changes[0].to, -Fr::one());
+    circuit.bits(&wire(2), 8);
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn range_checks_with_an_offset_are_not_reported() {
+    let mut circuit = Circuit::new(&[], &[20, 20]);
+    assert_less(&mut circuit, &number(17), &wire(1), 8);
+    circuit.bits(&plus(&wire(2), &number(128)), 8);
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn comparison_whose_result_is_unused_is_reported() {
+    let mut circuit = Circuit::new(&[], &[7]);
+    circuit.bits(&wire(1), 8);
+    let is_less = less_than(&mut circuit, &wire(1), &number(18), 8);
+    let (_, is_zero) = circuit.is_zero(&wire(1));
+    let report = circuit.audit();
+    assert_eq!(classes(&report), [FindingKind::IgnoredComparison; 2]);
+    assert_eq!(report.findings[0].wires, [is_less]);
+    circuit.product(&wire(is_less), &wire(is_zero));
+    assert!(circuit.audit().is_clean());
+}
+
+/// Returns 254 bits of 77 with circomlib's comparison `CompConstant(limit)`, whose result must be 0.
+fn at_most(limit: &BigUint) -> Circuit {
+    let mut circuit = Circuit::new(&[], &[77]);
+    let bits = circuit.bits(&wire(1), 254);
+    let mut total = Sum::new();
+    for (i, pair) in (0..).zip(bits.chunks(2)) {
+        let less = Fr::from(2_u8).pow([i]);
+        let greater = Fr::from(2_u8).pow([128]) - less;
+        let of_limit = u8::from(limit.bit(2 * i)) + 2 * u8::from(limit.bit(2 * i + 1));
+        let [none, low, high, both] = [0, 1, 2, 3].map(|value: u8| match value.cmp(&of_limit) {
+            std::cmp::Ordering::Less => less,
+            std::cmp::Ordering::Equal => Fr::zero(),
+            std::cmp::Ordering::Greater => greater,
+        });
+        let linear = vec![(0, none), (pair[0], low - none), (pair[1], high - none)];
+        let factor = vec![(pair[0], both - high - low + none)];
+        let product = circuit.value(&factor) * circuit.value(&wire(pair[1]));
+        let part = wire(circuit.hint(product + circuit.value(&linear)));
+        circuit.assert(factor, wire(pair[1]), minus(&part, &linear));
+        total.extend(part);
+    }
+    let total = circuit.product(&total, &one());
+    let result = circuit.bits(&wire(total), 135)[127];
+    circuit.assert(wire(result), one(), Sum::new());
+    circuit
+}
+
+#[test]
+fn comparison_by_a_sum_makes_254_bits_unique_only_below_the_modulus() {
+    let modulus = BigUint::from(Fr::MODULUS);
+    let strict = at_most(&(&modulus - 1_u8));
+    assert!(strict.audit().is_clean());
+    assert!(!undecided(&at_most(&modulus).audit()).is_empty());
+    for loose in [at_most(&(modulus + 77_u8)), strict.without(strict.rows.len() - 1)] {
+        assert_eq!(classes(&loose.audit()), [FindingKind::WideDecomposition]);
+    }
+}

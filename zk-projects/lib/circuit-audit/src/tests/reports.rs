@@ -1,0 +1,75 @@
+//! Second secrets, removed inputs, names, and the list of undecided places.
+
+use super::*;
+use proof::files::r1cs::Labels;
+
+/// Audits a circuit whose first public input is an output.
+fn with_output(circuit: &Circuit) -> Report {
+    let mut r1cs = circuit.r1cs();
+    (r1cs.public_outputs, r1cs.public_inputs) = (1, circuit.public - 1);
+    audit(&r1cs, &AuditOptions::default(), Some(&circuit.values)).expect("well formed")
+}
+
+#[test]
+fn secret_that_a_commitment_determines_only_up_to_its_sign_is_reported() {
+    let mut circuit = Circuit::new(&[27, 9], &[3]);
+    circuit.assert(wire(3), wire(3), wire(2));
+    circuit.assert(wire(2), wire(3), wire(1));
+    let report = with_output(&circuit);
+    assert_eq!(classes(&report), [FindingKind::SecondSecret]);
+    assert!(report.to_string().contains("-27 is accepted instead of 27"));
+}
+
+#[test]
+fn sign_that_the_prover_may_choose_is_not_reported() {
+    let mut circuit = Circuit::new(&[9, 9], &[1]);
+    circuit.assert(wire(3), wire(3), one());
+    circuit.assert(wire(2), wire(3), wire(1));
+    assert!(with_output(&circuit).is_clean());
+}
+
+#[test]
+fn second_witness_is_no_finding_if_the_compiler_removed_an_input() {
+    let mut circuit = Circuit::new(&[3], &[]);
+    let instead_of_input = circuit.hint(Fr::from(9_u8));
+    circuit.product(&wire(instead_of_input), &wire(1));
+    let report = circuit.audit_with(&AuditOptions {
+        removed_inputs: 1,
+        ..AuditOptions::default()
+    });
+    assert_eq!((undecided(&report), classes(&report)), (vec![2, 3], vec![]));
+    assert!(report.notes[0].contains("A second witness exists"));
+}
+
+#[test]
+fn zero_test_of_an_undecided_value_is_not_reported() {
+    let mut circuit = Circuit::new(&[0, 3], &[30, 40]);
+    let quotient = circuit.quotient(&wire(1), &wire(2));
+    let (_, is_zero) = circuit.is_zero(&wire(quotient));
+    let chosen = circuit.product(&wire(is_zero), &minus(&wire(4), &wire(3)));
+    circuit.fifth_power(&plus(&wire(3), &wire(chosen)));
+    assert_eq!(classes(&circuit.audit()), []);
+}
+
+#[test]
+fn undecided_signals_are_listed_by_component_with_the_missing_rule() {
+    let mut circuit = Circuit::new(&[12, 3], &[]);
+    let first = circuit.quotient(&wire(1), &wire(2));
+    let power = circuit.fifth_power(&wire(first));
+    let second = circuit.quotient(&wire(power), &wire(1));
+    let sym = format!("9,-1,0,main.gone\n{first},{first},1,main.div[0].q\n{second},{second},1,main.div[1].q\n");
+    let scope = AuditOptions {
+        names: read_names(&sym, &Labels::identity(&circuit.r1cs())).expect("valid"),
+        ..AuditOptions::default()
+    };
+    assert_documented(&circuit.audit_with(&scope));
+}
+
+#[test]
+fn names_of_another_circuit_are_refused() {
+    let labels = Labels::identity(&Circuit::new(&[1], &[]).r1cs());
+    let error = |sym| read_names(sym, &labels).expect_err("refused");
+    assert_eq!(error("1,1,0,a\n2,2,0,b"), NamesError::OtherCircuit(2));
+    assert_eq!(error("2,1,0,a"), NamesError::OtherCircuit(1));
+    assert_eq!(error("pragma circom"), NamesError::Malformed(1));
+}
