@@ -305,6 +305,63 @@ fn audit_reports_no_problem_in_the_mixer() {
 }
 
 #[test]
+fn second_witness_of_the_audit_gives_an_accepted_proof() {
+    use proof::files::{r1cs, wtns};
+    use proof::r1cs::{R1cs, Term};
+
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    // root * root = square
+    let mut circuit = R1cs {
+        wires: 3,
+        public_outputs: 1,
+        public_inputs: 1,
+        ..R1cs::default()
+    };
+    for (matrix, wire) in [
+        (&mut circuit.a, 1),
+        (&mut circuit.b, 1),
+        (&mut circuit.c, 2),
+    ] {
+        let coefficient = 1.into();
+        matrix.push_row([Term { wire, coefficient }]);
+    }
+    let create = |name: &str| fs::File::create(at.join(name)).unwrap();
+    r1cs::write(
+        &circuit,
+        &r1cs::Labels::identity(&circuit),
+        create("root.r1cs"),
+    )
+    .unwrap();
+    wtns::write(&[1, 5, 25].map(Into::into), create("root.wtns")).unwrap();
+    fs::write(at.join("root.sym"), "1,1,0,main.root\n2,2,0,main.square\n").unwrap();
+
+    let audit = "audit --r1cs root.r1cs --wtns root.wtns --second-wtns second.wtns";
+    let report = ends_with(1, at, audit);
+    assert!(
+        report.contains("(main.root): -5 is accepted instead of 5"),
+        "{report}"
+    );
+    assert_eq!(mode(&at.join("second.wtns")), 0o600);
+
+    fs::copy("../lib/ptau/tests/golden/final.ptau", at.join("final.ptau")).unwrap();
+    done(at, "zkey new root.r1cs final.ptau first.zkey");
+    done(at, "zkey contribute first.zkey root.zkey --name one");
+    fs::write(
+        at.join("vkey.json"),
+        done(at, "export verification-key root.zkey"),
+    )
+    .unwrap();
+    done(at, "groth16 prove root.zkey second.wtns --out proof");
+    done(
+        at,
+        "groth16 verify vkey.json proof/public.json proof/proof.json",
+    );
+    let public = json(&fs::read_to_string(at.join("proof/public.json")).unwrap());
+    assert!(public[0] != "5" && public[1] == "25", "{public}");
+}
+
+#[test]
 fn demo_reports_accepted_proofs_and_refused_attacks() {
     let place = TempDir::new().unwrap();
     let rows = json(&done(place.path(), "demo --json"));

@@ -57,7 +57,8 @@ struct Multiples {
 pub(super) fn nonzero(system: &System, tables: &Tables) -> Vec<Lc> {
     let additions: Vec<Addition> = (1..system.wires)
         .filter_map(|slope| additions(system, slope))
-.flatten().flatten()
+        .flatten()
+        .flatten()
         .collect();
     let mut users: HashMap<&[Lc; 2], Vec<&Addition>> = HashMap::new();
     for addition in &additions {
@@ -89,7 +90,11 @@ pub(super) fn nonzero(system: &System, tables: &Tables) -> Vec<Lc> {
 /// Returns the products in which one factor is a multiple of `wire`, each as `(factor, result)` with `wire * factor = result`.
 fn products(system: &System, wire: u32) -> Vec<(Lc, &Lc)> {
     let product = |relation| match relation {
-        &Relation::Product { ref a, ref b, ref c } => match (a.as_slice(), b.as_slice()) {
+        &Relation::Product {
+            ref a,
+            ref b,
+            ref c,
+        } => match (a.as_slice(), b.as_slice()) {
             (&[(w, k)], _) if w == wire => Some((scaled(b, k), c)),
             (_, &[(w, k)]) if w == wire => Some((scaled(a, k), c)),
             _ => None,
@@ -97,7 +102,9 @@ fn products(system: &System, wire: u32) -> Vec<(Lc, &Lc)> {
         Relation::Linear(_) => None,
     };
     let relations = system.relations_of(wire);
-    relations.filter_map(|(_, relation)| product(relation)).collect()
+    relations
+        .filter_map(|(_, relation)| product(relation))
+        .collect()
 }
 
 /// Returns whether the wire is used like the slope of a chord or a tangent: it is squared, and multiplied by two other values.
@@ -114,7 +121,7 @@ fn slope_products(system: &System, slope: u32) -> Option<(Lc, [(Lc, &Lc); 2])> {
     let is_square = |(factor, _): &(Lc, _)| matches!(**factor, [(wire, _)] if wire == slope);
     let (factor, square) = products.swap_remove(products.iter().position(is_square)?);
     let others = products.try_into().ok()?;
-    Some((scaled(square, inverse(factor[0].1)), others))
+    (square.len() > 1).then(|| (scaled(square, inverse(factor[0].1)), others))
 }
 
 /// Returns the addition that has this slope. Either of the two products can be the first equation, so there are two candidates.

@@ -184,7 +184,10 @@ impl Facts {
     }
 
     /// Returns the least and the greatest sum of the terms as integers, or `None` if a wire has no bound.
-    pub(super) fn interval<'a>(&self, terms: impl Iterator<Item = &'a (u32, Fr)>) -> Option<(BigInt, BigInt)> {
+    pub(super) fn interval<'a>(
+        &self,
+        terms: impl Iterator<Item = &'a (u32, Fr)>,
+    ) -> Option<(BigInt, BigInt)> {
         let (mut low, mut high) = (BigInt::zero(), BigInt::zero());
         for &(wire, coefficient) in terms {
             let weight = signed(coefficient);

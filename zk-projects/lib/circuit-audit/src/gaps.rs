@@ -20,6 +20,8 @@ pub(super) struct Gap {
     /// The undecided wires of the relation. The first is the most likely to be a hint. Bits of one number are ordered from the lowest.
     pub(super) wires: Vec<u32>,
     pub(super) rule: MissingRule,
+    /// Number of wires in [`Gaps::order`] that come before this place.
+    pub(super) position: usize,
     /// Number of wires that the assumption decides.
     signals: usize,
 }
@@ -118,6 +120,7 @@ fn at_wire(spread: &Spread<'_>, wire: u32) -> Option<Gap> {
         relation: first.map(|(index, _)| index),
         wires: vec![wire],
         rule: MissingRule::Unconnected,
+        position: spread.order.len(),
         signals: 0,
     })
 }
@@ -139,7 +142,18 @@ fn at_relation(spread: &Spread<'_>, index: u32) -> Option<Gap> {
             wires = bits.to_vec();
             MissingRule::WideBits
         }
-        (_, [(_, Places { a: true, b: true, .. })], _) => MissingRule::SquareRoot,
+        (
+            _,
+            [
+                (
+                    _,
+                    Places {
+                        a: true, b: true, ..
+                    },
+                ),
+            ],
+            _,
+        ) => MissingRule::SquareRoot,
         (_, [(wire, _)], _) if curve::is_slope(system, *wire) => MissingRule::CurveSlope,
         (Relation::Product { .. }, [_], _) => MissingRule::Division,
         (_, [(q, _), (r, _)], _) if is_bounded(*q) && is_bounded(*r) => MissingRule::Remainder,
@@ -149,6 +163,7 @@ fn at_relation(spread: &Spread<'_>, index: u32) -> Option<Gap> {
         relation: Some(index),
         wires,
         rule,
+        position: spread.order.len(),
         signals: 0,
     })
 }

@@ -155,7 +155,7 @@ pub fn audit(
             local_search = LocalSearch::NoneFound;
         }
     }
-    findings.extend(lints::unused(&original));
+    findings.extend(lints::unused(&original, scope.removed_inputs));
     findings.extend(lints::unsatisfiable(&original));
     findings.extend(lints::selectors(&original, facts));
     findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
@@ -322,14 +322,19 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
     let is_free = |finding: &&Finding| {
         matches!(
             finding.kind,
-            FindingKind::Underconstrained | FindingKind::WideDecomposition | FindingKind::UnusedWire
+            FindingKind::Underconstrained
+                | FindingKind::WideDecomposition
+                | FindingKind::UnusedWire
         )
     };
     let moving = findings
         .iter()
         .filter(is_free)
         .flat_map(|finding| &finding.wires);
-    let free: BTreeSet<u32> = moving.copied().filter(|wire| undecided.contains(wire)).collect();
+    let free: BTreeSet<u32> = moving
+        .copied()
+        .filter(|wire| undecided.contains(wire))
+        .collect();
     if !free.is_empty() {
         Verdict::Underconstrained {
             wires: free.into_iter().collect(),
@@ -337,7 +342,9 @@ fn verdict(undecided: BTreeSet<u32>, findings: &[Finding]) -> Verdict {
     } else if undecided.is_empty() {
         Verdict::FullyConstrained
     } else {
-        Verdict::Undecided { wires: undecided.into_iter().collect() }
+        Verdict::Undecided {
+            wires: undecided.into_iter().collect(),
+        }
     }
 }
 

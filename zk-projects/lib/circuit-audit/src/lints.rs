@@ -15,16 +15,31 @@ use super::report::{Finding, FindingKind, list};
 use super::system::{Lc, Relation, System, coefficient, constant, scaled, sum};
 
 /// Finds public inputs and other wires that no constraint depends on.
-pub(super) fn unused(system: &System) -> Vec<Finding> {
+///
+/// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs no constraint.
+pub(super) fn unused(system: &System, removed_inputs: u32) -> Vec<Finding> {
     let unused = (1..system.own_wires).filter(|wire| system.uses[*wire as usize].is_empty());
-    let (public, other) = unused.partition(|wire| system.public_inputs.contains(wire));
+    let (public, mut other): (Vec<u32>, _) = unused.partition(|w| system.public_inputs.contains(w));
+    let computed = other.iter().filter(|wire| !system.is_fixed(**wire));
+    if computed.count() <= removed_inputs as usize {
+        other.retain(|wire| system.is_fixed(*wire));
+    }
     let if_public = "no constraint depends on it: a proof that is valid for one value is valid for every other value";
-    let if_other = "no constraint depends on it: it was assigned but not constrained, or is not needed";
+    let if_other =
+        "no constraint depends on it: it was assigned but not constrained, or is not needed";
     let findings = [
-        Finding::new(FindingKind::UnusedPublicInput, public, Vec::new(), if_public),
+        Finding::new(
+            FindingKind::UnusedPublicInput,
+            public,
+            Vec::new(),
+            if_public,
+        ),
         Finding::new(FindingKind::UnusedWire, other, Vec::new(), if_other),
     ];
-    findings.into_iter().filter(|f| !f.wires.is_empty()).collect()
+    findings
+        .into_iter()
+        .filter(|f| !f.wires.is_empty())
+        .collect()
 }
 
 /// Finds declared ranges that the constraints do not enforce. `facts` must not be derived from the declared ranges.

@@ -60,7 +60,10 @@ pub struct Finding {
     pub explanation: String,
     /// The differences between the given witness and a second one that shows the fault, ascending by wire. The audit has checked the
     /// second witness with every constraint. Empty if there is none. JSON contains the first eight.
-    #[serde(serialize_with = "first_changes", skip_serializing_if = "Vec::is_empty")]
+    #[serde(
+        serialize_with = "first_changes",
+        skip_serializing_if = "Vec::is_empty"
+    )]
     pub changes: Vec<Change>,
 }
 
@@ -145,11 +148,15 @@ impl fmt::Display for MissingRule {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
             Self::Division => "the division is never 0 / 0",
-            Self::CurveSlope => "the slope is never 0 / 0: added points differ, and a doubled point has y != 0",
+            Self::CurveSlope => {
+                "the slope is never 0 / 0: added points differ, and a doubled point has y != 0"
+            }
             Self::SquareRoot => "only one of the two roots is accepted",
             Self::WideBits => "the bits represent a number below r",
             Self::Remainder => "the remainder is less than the divisor, and nothing overflows",
-            Self::SeveralUnknowns => "a constraint with several unknown signals has only one solution",
+            Self::SeveralUnknowns => {
+                "a constraint with several unknown signals has only one solution"
+            }
             Self::Unconnected => "the signal depends on the inputs",
         })
     }

@@ -52,7 +52,12 @@ impl<'a> Search<'a> {
         let Analysis { system, unique, .. } = self.analysis;
         self.solver.keep(|wire| unique.is_known(wire));
         let mut found = Found::default();
+        let mut kept = 0;
         for gap in &self.analysis.gaps.gaps {
+            // The earlier wires keep their values, so that a wrong attempt fails at once.
+            self.solver
+                .keep_also(&self.analysis.gaps.order[kept..gap.position]);
+            kept = gap.position;
             if found.wants(&gap.wires) {
                 found.add(self.at_gap(gap));
             }

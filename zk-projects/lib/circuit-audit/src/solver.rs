@@ -3,7 +3,7 @@
 //! The solver computes each wire that a relation determines, and splits numbers into bits. If no relation determines a further wire, it
 //! gives the next wire its old value. It does not try all possibilities, so a failure proves nothing.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{BTreeMap, HashMap, VecDeque};
 
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, Zero};
@@ -14,6 +14,8 @@ use super::system::{Lc, Relation, System, inverse, scaled, sum};
 
 /// Largest number of terms that one solver evaluates in all its attempts. They take a few seconds.
 const MAX_WORK: usize = 20_000_000;
+/// Largest number of wires in one attempt whose old values do not fit.
+const MAX_LEFT_OUT: usize = 16;
 /// The cost of a division, in terms.
 const DIVISION: usize = 50;
 
@@ -66,6 +68,13 @@ impl<'a> Solver<'a> {
         self.work += self.values.len();
     }
 
+    /// Adds wires to those that keep their old values.
+    pub(super) fn keep_also(&mut self, wires: &[u32]) {
+        for wire in wires {
+            self.values[*wire as usize] = Some(self.old[*wire as usize]);
+        }
+    }
+
     /// Returns whether the solver has used up its time. All further attempts fail.
     pub(super) fn is_exhausted(&self) -> bool {
         self.work > MAX_WORK
@@ -89,6 +98,9 @@ impl<'a> Solver<'a> {
                 && !(self.facts.is_bit(wire) && self.assume(&[(wire, Fr::ONE - old)]))
             {
                 left_out.push(wire);
+                if left_out.len() > MAX_LEFT_OUT {
+                    return false;
+                }
             }
         }
         let has_value = |wire: &u32| self.values[*wire as usize].is_some();
@@ -175,7 +187,7 @@ impl<'a> Solver<'a> {
             let scale = inverse(unit);
             let exponent = |(wire, k): (u32, Fr)| Some((*self.exponents.get(&k)?, wire));
             let bits = scaled(terms, scale).into_iter().map(exponent);
-            let bits: Option<std::collections::BTreeMap<usize, u32>> = bits.collect();
+            let bits: Option<BTreeMap<usize, u32>> = bits.collect();
             if let Some(bits) = bits.filter(|bits| bits.len() == terms.len()) {
                 let number = (total * scale).into_bigint();
                 let set = |(at, wire)| self.set(wire, Fr::from(number.get_bit(at)));

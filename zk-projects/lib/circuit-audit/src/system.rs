@@ -103,7 +103,7 @@ impl Relation {
 /// All constraints, and the places where each wire is used.
 ///
 /// An optimising compiler may replace a bit by a sum: `s (s - 1) = 0` for a sum `s`. Such a sum gets a new wire `bit` after the others. The
-/// constraint becomes `bit (bit - 1) = 0`, and a relation `bit = s` is added at the end.
+/// constraint becomes `bit (bit - 1) = 0`, and a relation `bit = s` is added at the end. Other products use `bit` instead of `s` too.
 #[derive(Debug)]
 pub(super) struct System {
     /// Number of wires, including the wire of the constant 1 and the wires that the audit adds for sums that must be 0 or 1.
@@ -184,10 +184,11 @@ impl System {
 
     /// Returns the linear relations that contain a wire.
     pub(super) fn linear_relations_of(&self, wire: u32) -> impl Iterator<Item = &Lc> {
-        self.relations_of(wire).filter_map(|(_, relation)| match relation {
-            Relation::Linear(lc) => Some(lc),
-            Relation::Product { .. } => None,
-        })
+        self.relations_of(wire)
+            .filter_map(|(_, relation)| match relation {
+                Relation::Linear(lc) => Some(lc),
+                Relation::Product { .. } => None,
+            })
     }
 
     pub(super) fn private_inputs(&self) -> std::ops::Range<u32> {
@@ -261,8 +262,34 @@ fn name_bits(relations: &mut Vec<Relation>, wires: u32) -> Result<Vec<u32>, Audi
         sums.push(Relation::Linear(sum));
         added.push(index);
     }
+    if !sums.is_empty() {
+        let uses = uses(
+            relations,
+            wires + u32::try_from(sums.len()).expect("checked above"),
+        );
+        for sum in &sums {
+            abbreviate(relations, &uses, sum.parts().2);
+        }
+    }
     relations.extend(sums);
     Ok(added)
+}
+
+/// Writes the new wire instead of its sum wherever that is shorter. `definition` is zero in every witness, so no value changes.
+fn abbreviate(relations: &mut [Relation], uses: &[Vec<(u32, Places)>], definition: &Lc) {
+    // One of the wires may also occur beside the sum, so try two.
+    let pivots = [definition[1].0, definition[definition.len() - 2].0];
+    let shortest = |lc: &Lc| {
+        let forms = pivots.map(|pivot| eliminated(lc, pivot, definition));
+        let forms = std::iter::once(lc.clone()).chain(forms);
+        forms.min_by_key(Vec::len).unwrap_or_default()
+    };
+    let users = pivots.iter().map(|pivot| &uses[*pivot as usize]);
+    for (index, _) in users.min_by_key(|users| users.len()).into_iter().flatten() {
+        if let Relation::Product { a, b, c } = &relations[*index as usize] {
+            relations[*index as usize] = Relation::new(shortest(a), shortest(b), shortest(c));
+        }
+    }
 }
 
 /// Detects a constraint `a b = 0` that limits a sum of wires to two values. Returns the sum, scaled so that these values are 0 and 1.

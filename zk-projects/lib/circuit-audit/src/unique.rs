@@ -156,9 +156,14 @@ impl<'a> Spread<'a> {
         for &(index, places) in &self.system.uses[wire as usize] {
             let left = &mut self.left[index as usize];
             count(left, places, loose, |n| *n -= 1);
-            if left.all > 0 && !std::mem::replace(&mut self.is_queued[index as usize], true) {
-                self.queue.push_back(index);
-            }
+            self.enqueue(index);
+        }
+    }
+
+    fn enqueue(&mut self, index: u32) {
+        let is_open = self.open_wires(index) > 0;
+        if is_open && !std::mem::replace(&mut self.is_queued[index as usize], true) {
+            self.queue.push_back(index);
         }
     }
 
@@ -178,6 +183,12 @@ impl<'a> Spread<'a> {
             }
             if self.has_one_solution(relation, wire) {
                 return self.settle(wire);
+            }
+            // The rule *decoder* may now apply to a sum that contains the wire.
+            for (user, other) in self.system.relations_of(wire) {
+                if relation.parts().2.is_empty() && matches!(other, Relation::Linear(_)) {
+                    self.enqueue(user);
+                }
             }
         }
         if left.all == 2

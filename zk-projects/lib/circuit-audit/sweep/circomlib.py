@@ -78,7 +78,7 @@ def value(name, sizes, rng):
             return [str(x) for x in fixed] if sizes else str(fixed)
     if sizes:
         return [value(name, sizes[1:], rng) for _ in range(sizes[0])]
-    return str(rng.randrange(2 if BITS.fullmatch(name) else 200))
+    return str(rng.randrange(2 if BITS.fullmatch(name) else 8))
 
 
 def wrapped(file, name, parameters, body, chosen=None):

@@ -76,7 +76,10 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     };
     let mut report = audit(&circuit, &options, witness.as_deref().map(Vec::as_slice))?;
     if let (Some(witness), Some(path)) = (&witness, &arguments.second_wtns)
-        && let Some(second) = report.findings.iter().find_map(|f| f.second_witness(witness))
+        && let Some(second) = report
+            .findings
+            .iter()
+            .find_map(|f| f.second_witness(witness))
     {
         let mut bytes = Zeroizing::new(Vec::new());
         wtns::write(&Zeroizing::new(second), &mut *bytes).map_err(CliError::io("write", path))?;

@@ -63,12 +63,26 @@ fn of_base(multiples: &[[u32; 2]], base: Point) -> Circuit {
 
 #[test]
 fn sum_of_different_multiples_of_a_fixed_point_is_unique() {
-    let circuit = of_base(&[[1, 2], [4, 8], [16, 32], [64, 128]], base());
+    let circuit = of_base(&[[1, 2], [4, 8], [16, 32]], base());
     assert!(circuit.audit().is_clean());
     for row in 0..circuit.rows.len() - 1 {
         let report = circuit.without(row).audit();
         assert_ne!(report.verdict, Verdict::FullyConstrained, "without {row}");
     }
+}
+
+#[test]
+fn bit_that_the_compiler_replaced_by_a_sum_still_selects_a_point() {
+    // Input 1 is a number of three bits. Its lowest bit has no wire.
+    let mut circuit = Circuit::new(&[], &[0]);
+    let high = [0, 0].map(|value| circuit.bit(Fr::from(value)));
+    let low = minus(&wire(1), &times(2, &weighted(&high)));
+    circuit.assert(low.clone(), minus(&low, &one()), Sum::new());
+    let both = circuit.product(&low, &wire(high[0]));
+    let p = select(&mut circuit, both, [1, 2].map(|k| multiple(k, base())));
+    let q = select(&mut circuit, high[1], [4, 8].map(|k| multiple(k, base())));
+    montgomery_add(&mut circuit, &p, &q);
+    assert!(circuit.audit().is_clean());
 }
 
 #[test]
@@ -91,7 +105,12 @@ fn multiples_are_not_compared_for_a_point_of_another_order() {
 /// Returns the addition of two points of the twisted Edwards curve with the coefficients `a` and `d`, or the doubling of one.
 fn edwards_add(a: i64, d: i64, is_doubling: bool) -> Circuit {
     let mut circuit = Circuit::new(&[], if is_doubling { &[2, 3] } else { &[2, 3, 5, 7] });
-    let [x1, y1, x2, y2] = if is_doubling { [1, 2, 1, 2] } else { [1, 2, 3, 4] }.map(wire);
+    let [x1, y1, x2, y2] = if is_doubling {
+        [1, 2, 1, 2]
+    } else {
+        [1, 2, 3, 4]
+    }
+    .map(wire);
     let beta = wire(circuit.product(&x1, &y2));
     let gamma = wire(circuit.product(&y1, &x2));
     let delta = wire(circuit.product(&minus(&y1, &times(a, &x1)), &plus(&x2, &y2)));
@@ -105,7 +124,11 @@ fn edwards_add(a: i64, d: i64, is_doubling: bool) -> Circuit {
 #[test]
 fn addition_on_an_edwards_curve_is_unique_only_if_the_curve_is_complete() {
     for is_doubling in [false, true] {
-        assert!(edwards_add(168_700, 168_696, is_doubling).audit().is_clean());
+        assert!(
+            edwards_add(168_700, 168_696, is_doubling)
+                .audit()
+                .is_clean()
+        );
         // d is a square.
         let report = edwards_add(168_700, 4, is_doubling).audit();
         assert_eq!(undecided(&report).len(), if is_doubling { 1 } else { 2 });

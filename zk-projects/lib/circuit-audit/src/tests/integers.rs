@@ -51,14 +51,15 @@ fn division_whose_product_can_overflow_is_not_proved_unique() {
 
 #[test]
 fn second_quotient_is_shown_and_satisfies_the_constraints() {
-    let circuit = division(&wire(2), 16, 100, true);
+    assert!(free(&division(&wire(2), 16, 100, true).audit()).contains(&3));
+    let mut circuit = Circuit::new(&[1000, 7], &[]);
+    let [quotient, rest] = [142_u8, 6].map(|value| wire(circuit.hint(Fr::from(value))));
+    circuit.assert(quotient, wire(2), minus(&wire(1), &rest));
     let scope = AuditOptions {
         names: BTreeMap::from([(3, "main.quotient".into()), (4, "main.rest".into())]),
         ..AuditOptions::default()
     };
-    let text = circuit.audit_with(&scope).to_string();
-    assert!(text.contains("(main.quotient): 141 is accepted instead of 142"));
-    assert!(text.contains("(main.rest): 13 is accepted instead of 6"));
+    assert_documented(&circuit.audit_with(&scope));
 }
 
 #[test]
@@ -137,7 +138,10 @@ fn comparison_by_a_sum_makes_254_bits_unique_only_below_the_modulus() {
     let strict = at_most(&(&modulus - 1_u8));
     assert!(strict.audit().is_clean());
     assert!(!undecided(&at_most(&modulus).audit()).is_empty());
-    for loose in [at_most(&(modulus + 77_u8)), strict.without(strict.rows.len() - 1)] {
+    for loose in [
+        at_most(&(modulus + 77_u8)),
+        strict.without(strict.rows.len() - 1),
+    ] {
         assert_eq!(classes(&loose.audit()), [FindingKind::WideDecomposition]);
     }
 }

@@ -42,6 +42,22 @@ fn second_witness_is_no_finding_if_the_compiler_removed_an_input() {
 }
 
 #[test]
+fn each_removed_input_excuses_one_wire_without_constraints() {
+    let mut circuit = Circuit::new(&[], &[]);
+    let scope = AuditOptions {
+        removed_inputs: 1,
+        ..AuditOptions::default()
+    };
+    circuit.hint(Fr::one());
+    assert_eq!(classes(&circuit.audit_with(&scope)), []);
+    circuit.hint(Fr::one());
+    assert_eq!(
+        classes(&circuit.audit_with(&scope)),
+        [FindingKind::UnusedWire]
+    );
+}
+
+#[test]
 fn zero_test_of_an_undecided_value_is_not_reported() {
     let mut circuit = Circuit::new(&[0, 3], &[30, 40]);
     let quotient = circuit.quotient(&wire(1), &wire(2));
@@ -57,7 +73,9 @@ fn undecided_signals_are_listed_by_component_with_the_missing_rule() {
     let first = circuit.quotient(&wire(1), &wire(2));
     let power = circuit.fifth_power(&wire(first));
     let second = circuit.quotient(&wire(power), &wire(1));
-    let sym = format!("9,-1,0,main.gone\n{first},{first},1,main.div[0].q\n{second},{second},1,main.div[1].q\n");
+    let sym = format!(
+        "9,-1,0,main.gone\n{first},{first},1,main.div[0].q\n{second},{second},1,main.div[1].q\n"
+    );
     let scope = AuditOptions {
         names: read_names(&sym, &Labels::identity(&circuit.r1cs())).expect("valid"),
         ..AuditOptions::default()

@@ -100,15 +100,9 @@ fn removal_of_any_constraint_on_computed_wires_is_detected() {
         ..AuditOptions::default()
     };
     assert!(circuit.audit_with(&scope).is_clean());
-    // This constraint only restricts the inputs. Without it, every wire is still unique, so the audit cannot detect that it is missing.
-    let assertion = circuit.rows.len() - 3;
     for row in 0..circuit.rows.len() {
         let report = circuit.without(row).audit_with(&scope);
-        assert_eq!(
-            report.is_clean(),
-            row == assertion,
-            "without {row}: {report}"
-        );
+        assert!(!report.is_clean(), "without {row}: {report}");
     }
 }
 
