@@ -99,10 +99,23 @@ impl Gaps {
     }
 }
 
-/// Returns the number of undecided wires of a relation. The bits of a wide decomposition count as one.
-fn distance(spread: &Spread<'_>, index: u32) -> usize {
-    let open = spread.open_wires(index);
-    wide_bits(spread, index).map_or(open, |_| 1)
+/// Returns the number of undecided wires of a relation, where the bits of a wide decomposition count as one, and whether its only
+/// undecided wire is the result of another product. That product may still decide the wire.
+fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool) {
+    let system = spread.system;
+    let open = wide_bits(spread, index).map_or(spread.open_wires(index), |_| 1);
+    let is_result = |wire: u32| {
+        system.uses[wire as usize].iter().any(|(other, places)| {
+            let is_product = matches!(system.relations[*other as usize], Relation::Product { .. });
+            *other != index && is_product && places.c
+        })
+    };
+    let is_open_result = |(wire, _): &(u32, _)| !spread.unique.is_known(*wire) && is_result(*wire);
+    let relation = &system.relations[index as usize];
+    (
+        open,
+        open == 1 && relation.wires().iter().any(is_open_result),
+    )
 }
 
 /// Returns the bits of a wide decomposition if they are the only undecided wires of the relation.

@@ -143,7 +143,7 @@ pub fn audit(
     let witness = witness.map(|witness| original.extended(witness));
     let mut search = witness.as_ref().map(|w| Search::new(r1cs, &analysis, w));
 
-    let (mut local_search, mut findings) = match &mut search {
+    let (local_search, mut findings) = match &mut search {
         None => (LocalSearch::NotTried, Vec::new()),
         Some(search) => search.second_witnesses(),
     };
@@ -151,9 +151,6 @@ pub fn audit(
     if scope.removed_inputs > 0 {
         notes.push(removed_inputs(scope.removed_inputs, !findings.is_empty()));
         findings.clear();
-        if local_search == LocalSearch::Found {
-            local_search = LocalSearch::NoneFound;
-        }
     }
     findings.extend(lints::unused(&original, scope.removed_inputs));
     findings.extend(lints::unsatisfiable(&original));

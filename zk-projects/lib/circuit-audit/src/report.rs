@@ -209,7 +209,7 @@ pub enum LocalSearch {
     /// No other witness was found.
     #[serde(rename = "trivial")]
     NoneFound,
-    /// There are other witnesses; the findings describe them.
+    /// There are other witnesses; the findings describe them, or a note if the compiler removed inputs.
     #[serde(rename = "not_trivial")]
     Found,
     /// The search was stopped because it takes too long.
@@ -302,9 +302,10 @@ impl Report {
 
 impl fmt::Display for Report {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let plural = if self.constraints == 1 { "" } else { "s" };
         writeln!(
             out,
-            "{} constraints, {} signals, {} of them inputs",
+            "{} constraint{plural}, {} signals, {} of them inputs",
             self.constraints, self.wires, self.inputs
         )?;
         match &self.verdict {
@@ -332,7 +333,8 @@ impl fmt::Display for Report {
         if let Verdict::Undecided { .. } = self.verdict {
             let search = match self.local_search {
                 LocalSearch::NotTried => "not searched, because no witness was given",
-                LocalSearch::NoneFound | LocalSearch::Found => "none was found",
+                LocalSearch::NoneFound => "none was found",
+                LocalSearch::Found => "possible, see the note",
                 LocalSearch::TooLarge => "none was found before the search reached its limit",
             };
             writeln!(out, "second witness with the same inputs: {search}")?;

@@ -18,7 +18,7 @@ use super::facts::{modulus, polynomial};
 use super::gaps::Gap;
 use super::report::{Change, Finding, FindingKind, LocalSearch, MissingRule};
 use super::solver::Solver;
-use super::system::{Relation, value};
+use super::system::{Places, Relation, value};
 use super::{Analysis, kernel};
 use proof::r1cs::R1cs;
 
@@ -134,8 +134,8 @@ impl<'a> Search<'a> {
     /// Returns the finding for a second witness, unless it is invalid or its changes have no effect.
     fn finding(&self, other: &[Fr], gap: Option<&Gap>) -> Option<Finding> {
         let changes = self.checked(other)?;
-        let has_effect = |change: &Change| self.has_effect(change.wire, other);
-        if !changes.iter().any(has_effect) {
+        let is_public = |change: &Change| self.analysis.system.is_public(change.wire);
+        if !changes.iter().any(is_public) && self.is_switched_off(&changes, other) {
             return None;
         }
         let (kind, explanation) = if gap.is_some_and(|gap| gap.rule == MissingRule::WideBits) {
@@ -150,15 +150,23 @@ impl<'a> Search<'a> {
         Some(Finding::new(kind, wires, constraints, explanation).with(changes))
     }
 
-    /// Returns `false` if the wire is no output, and both witnesses multiply it by zero in each of its constraints.
-    fn has_effect(&self, wire: u32, other: &[Fr]) -> bool {
-        let system = &self.analysis.system;
-        let is_zero = |lc| value(lc, self.witness).is_zero() && value(lc, other).is_zero();
-        system.is_public(wire)
-            || system.uses[wire as usize].iter().any(|(index, places)| {
-                let (a, b, _) = system.relations[*index as usize].parts();
-                places.c || places.a && !is_zero(b) || places.b && !is_zero(a)
-            })
+    /// Returns whether the changes end in a multiplication by zero: all changed wires are only multiplied by zero, as the inverse in a zero
+    /// test is, or a value computed from them is multiplied by a unique zero, as in a check that is disabled.
+    fn is_switched_off(&self, changes: &[Change], other: &[Fr]) -> bool {
+        let Analysis { system, unique, .. } = self.analysis;
+        let uses = |change: &Change| system.uses[change.wire as usize].iter();
+        let zero_factor = |&(index, places): &(u32, Places)| {
+            let (a, b, _) = system.relations[index as usize].parts();
+            let factor = if places.a { b } else { a };
+            let is_zero = value(factor, self.witness).is_zero() && value(factor, other).is_zero();
+            (is_zero && !places.c).then_some(factor)
+        };
+        let is_disabled = |change: &Change| {
+            let mut factors = uses(change).filter_map(zero_factor);
+            uses(change).any(|(_, places)| places.c) && factors.any(|lc| unique.open(lc).is_empty())
+        };
+        let mut all_uses = changes.iter().flat_map(uses);
+        all_uses.all(|place| zero_factor(place).is_some()) || changes.iter().any(is_disabled)
     }
 
     /// Returns the differences from the given witness if `other` satisfies the original constraints.

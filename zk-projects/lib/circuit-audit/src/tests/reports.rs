@@ -58,6 +58,17 @@ fn each_removed_input_excuses_one_wire_without_constraints() {
 }
 
 #[test]
+fn hint_is_not_reported_while_its_check_is_disabled() {
+    let mut circuit = Circuit::new(&[0, 12, 3], &[]);
+    circuit.make_bit(1);
+    let quotient = wire(circuit.hint(Fr::from(4_u8)));
+    let product = wire(circuit.product(&quotient, &wire(3)));
+    circuit.assert(wire(1), minus(&product, &wire(2)), Sum::new());
+    let report = circuit.audit();
+    assert_eq!((undecided(&report).len(), classes(&report)), (2, vec![]));
+}
+
+#[test]
 fn zero_test_of_an_undecided_value_is_not_reported() {
     let mut circuit = Circuit::new(&[0, 3], &[30, 40]);
     let quotient = circuit.quotient(&wire(1), &wire(2));
