@@ -1,6 +1,6 @@
 //! Runs the commands.
 
-mod audit;
+pub(crate) mod audit;
 mod ceremony;
 mod circuit;
 mod export;
@@ -51,9 +51,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Prove(arguments) => circuit::prove(&arguments, output),
         Command::Verify(arguments) => circuit::verify(&arguments, output),
         Command::Export(what) => export::run(what, output),
-        Command::Audit { app, r1cs, wtns } => {
-            audit::run(app.as_deref(), r1cs.as_deref(), wtns.as_deref(), output)
-        }
+        Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { file } => inspect::run(&file, output),
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),
