@@ -17,6 +17,17 @@ use std::process::{Command, Output};
 use serde_json::Value;
 use tempfile::TempDir;
 
+#[path = "cli/devnet.rs"]
+mod devnet;
+#[path = "cli/new.rs"]
+mod new;
+#[allow(
+    unreachable_pub,
+    reason = "the template is the library of a new project"
+)]
+#[path = "../template/src/lib.rs"]
+mod template;
+
 /// An account of the local chain.
 const ACCOUNT: &str = "0x00000000000000000000000000000000000000b0";
 
@@ -233,10 +244,14 @@ fn failed_registration_can_be_repeated() {
     write_private(&at.join("password"), "correct horse\n");
     let command =
         |verb, key| format!("password {verb} --key {key} --user ann --password-file password");
-    done(at, "mixer deposit --note note");
-    fails_to_save(at, &command("register", "lost"));
+    done(
+        at,
+        "password register --no-key --user ben --password-file password",
+    );
+    fails_to_save(at, &command("register", "key"));
     done(at, &command("register", "key"));
-    ends_with(1, at, &command("register", "late"));
+    assert!(ends_with(1, at, &command("register", "late")).contains("already registered"));
+    assert!(!at.join("late").exists());
     done(at, &command("login", "key"));
 }
 
@@ -268,7 +283,7 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     fs::write(at.join("leaves"), format!("# members\n17\n{leaf}\n")).unwrap();
     let signal = "merkle signal --secret secret --message yes --scope";
     done(at, &format!("{signal} a --leaves leaves"));
-    ends_with(1, at, &format!("{signal} a"));
+    assert!(ends_with(1, at, &format!("{signal} a")).contains("AlreadySignalled"));
     done(at, &format!("{signal} b"));
     fs::write(at.join("values"), "41\n42\n").unwrap();
     done(at, "merkle add --leaves values --values");
@@ -306,6 +321,63 @@ fn audit_reports_no_problem_in_the_mixer() {
     let place = TempDir::new().unwrap();
     let report = json(&done(place.path(), "audit mixer --json"));
     assert_eq!(report["findings"].as_array().unwrap().len(), 0);
+}
+
+#[test]
+fn second_witness_of_the_audit_gives_an_accepted_proof() {
+    use proof::files::{r1cs, wtns};
+    use proof::r1cs::{R1cs, Term};
+
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    // root * root = square
+    let mut circuit = R1cs {
+        wires: 3,
+        public_outputs: 1,
+        public_inputs: 1,
+        ..R1cs::default()
+    };
+    for (matrix, wire) in [
+        (&mut circuit.a, 1),
+        (&mut circuit.b, 1),
+        (&mut circuit.c, 2),
+    ] {
+        let coefficient = 1.into();
+        matrix.push_row([Term { wire, coefficient }]);
+    }
+    let create = |name: &str| fs::File::create(at.join(name)).unwrap();
+    r1cs::write(
+        &circuit,
+        &r1cs::Labels::identity(&circuit),
+        create("root.r1cs"),
+    )
+    .unwrap();
+    wtns::write(&[1, 5, 25].map(Into::into), create("root.wtns")).unwrap();
+    fs::write(at.join("root.sym"), "1,1,0,main.root\n2,2,0,main.square\n").unwrap();
+
+    let audit = "audit --r1cs root.r1cs --wtns root.wtns --second-wtns second.wtns";
+    let report = ends_with(1, at, audit);
+    assert!(
+        report.contains("(main.root): -5 is accepted instead of 5"),
+        "{report}"
+    );
+    assert_eq!(mode(&at.join("second.wtns")), 0o600);
+
+    fs::copy("../lib/ptau/tests/golden/final.ptau", at.join("final.ptau")).unwrap();
+    done(at, "zkey new root.r1cs final.ptau first.zkey");
+    done(at, "zkey contribute first.zkey root.zkey --name one");
+    fs::write(
+        at.join("vkey.json"),
+        done(at, "export verification-key root.zkey"),
+    )
+    .unwrap();
+    done(at, "groth16 prove root.zkey second.wtns --out proof");
+    done(
+        at,
+        "groth16 verify vkey.json proof/public.json proof/proof.json",
+    );
+    let public = json(&fs::read_to_string(at.join("proof/public.json")).unwrap());
+    assert!(public[0] != "5" && public[1] == "25", "{public}");
 }
 
 #[test]

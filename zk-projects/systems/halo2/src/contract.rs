@@ -1,29 +1,31 @@
 //! The verifier as a Solidity contract, and its call in a local EVM.
 //!
 //! The crate `snark-verifier` generates the assembly code. Its contract reduces all numbers modulo r, so it accepts the same proof for a
-//! nullifier and for this nullifier plus r: an application would count the member twice. [`source`] refuses such numbers, and adds a
-//! function with named arguments and errors.
+//! nullifier and for this nullifier plus r: an application would count the member twice. [`source`] refuses such numbers, and implements
+//! the interface `IVerifier` of the applications' contracts.
 
 use std::fs::{self, File};
 use std::process::Command;
 use std::rc::Rc;
 
 use alloy_primitives::{Address, U256, keccak256};
+use alloy_sol_types::SolCall;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use halo2_axiom::halo2curves::bn256::{Bn256, Fq, Fr};
 use halo2_axiom::poly::commitment::ParamsProver;
 use proof::key::Origin;
 use serde_json::{Value, json};
+use smart_contracts::abi::IVerifier;
 use smart_contracts::chain::{Block, CallError, Chain};
+use smart_contracts::words::word;
 use snark_verifier::loader::evm::EvmLoader;
 use snark_verifier::pcs::kzg::{Bdfg21, KzgAs};
 use snark_verifier::system::halo2::transcript::evm::EvmTranscript;
 use snark_verifier::system::halo2::{self, Config};
 use snark_verifier::verifier::SnarkVerifier;
 use snark_verifier::verifier::plonk::PlonkVerifier;
-use systems_common::powers::little_endian;
 
-use crate::keys::{Keys, PROOF_BYTES, PUBLIC_INPUTS, check_sizes};
+use crate::keys::{Keys, PROOF_BYTES, PUBLIC_INPUTS};
 
 /// Maximum size of a contract's code in bytes (EIP-170).
 pub const SIZE_LIMIT: usize = 24_576;
@@ -68,8 +70,10 @@ fn generate(keys: &Keys) -> Result<String> {
 fn read_arguments(mut code: String) -> Result<String> {
     let inputs = PUBLIC_INPUTS.len() * WORD;
     for old in (0..inputs + PROOF_BYTES).step_by(WORD) {
-        // The offset in `verify`, where the proof comes first. It is decimal, so that later replacements do not match it.
-        let new = SELECTOR + old.checked_sub(inputs).unwrap_or(PROOF_BYTES + old);
+        let new = match old.checked_sub(inputs) {
+            Some(offset) => format!("add(proof.offset, {offset})"),
+            None => format!("add(publicInputs.offset, {old})"),
+        };
         let load = format!("calldataload({old:#x})");
         code = code.replace(&format!("mod({load}, f_q)"), &format!("scalar({new})"));
         code = code.replace(&load, &format!("calldataload({new})"));
@@ -97,10 +101,9 @@ pub fn source(keys: &Keys) -> Result<String> {
     Ok(format!(
         include_str!("verifier.sol.template"),
         warning = warning,
-        words = PROOF_BYTES / WORD,
-        inputs = PUBLIC_INPUTS
-            .map(|name| format!("uint256 {name}"))
-            .join(", "),
+        bytes = PROOF_BYTES,
+        count = PUBLIC_INPUTS.len(),
+        names = PUBLIC_INPUTS.join(", "),
         not_in_field = hex::encode(selector(NOT_IN_FIELD)),
         proof_rejected = hex::encode(selector(PROOF_REJECTED)),
         body = body,
@@ -108,15 +111,13 @@ pub fn source(keys: &Keys) -> Result<String> {
 }
 
 /// Returns the calldata of the contract's function `verify`.
-pub fn calldata(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<Vec<u8>> {
-    check_sizes(public, proof)?;
-    let inputs = ",uint256".repeat(public.len());
-    let signature = format!("verify(uint256[{}]{inputs})", PROOF_BYTES / WORD);
-    let mut data = [&selector(&signature), proof].concat();
-    for input in public {
-        data.extend(little_endian(*input).iter().rev());
-    }
-    Ok(data)
+#[must_use]
+pub fn calldata(public: &[ark_bn254::Fr], proof: &[u8]) -> Vec<u8> {
+    let call = IVerifier::verifyCall {
+        proof: proof.to_vec().into(),
+        publicInputs: public.iter().copied().map(word).collect(),
+    };
+    call.abi_encode()
 }
 
 /// Returns the first Solidity compiler that is installed.
@@ -161,8 +162,10 @@ pub fn compile(compiler: &str, source: &str) -> Result<Vec<u8>> {
 /// The verifier contract on a local chain.
 #[derive(Debug)]
 pub struct Deployed {
-    chain: Chain,
-    address: Address,
+    /// The chain, which contains only this contract at first.
+    pub chain: Chain,
+    /// Address of the contract.
+    pub address: Address,
 }
 
 impl Deployed {

@@ -172,7 +172,7 @@ impl Prover<'_> {
 }
 
 /// Checks the sizes, because Halo2 ignores bytes after the end of a proof, and accepts any number of public inputs.
-pub(crate) fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
+fn check_sizes(public: &[ark_bn254::Fr], proof: &[u8]) -> Result<()> {
     ensure!(
         public.len() == PUBLIC_INPUTS.len(),
         "the statement has {} public inputs, not {}",

@@ -186,7 +186,7 @@ fn verify(claim: &Claim) -> Result<Report> {
 
 fn call(claim: &Claim) -> Result<Report> {
     let (keys, public, proof) = claim.read()?;
-    let calldata = contract::calldata(&public, &proof)?;
+    let calldata = contract::calldata(&public, &proof);
     progress("compiling the contract");
     let code = contract::compile(contract::compiler()?, &contract::source(&keys)?)?;
     let mut contract = Deployed::new(&code)?;

@@ -1,21 +1,21 @@
 //! Runs the commands.
 
-mod applications;
-mod audit;
+pub(crate) mod audit;
 mod ceremony;
 mod circuit;
 mod export;
 mod files;
 mod inspect;
+pub(crate) mod new;
 mod statement;
 
 use std::path::{Path, PathBuf};
 
+use devnet::milliseconds;
 use program::CheckedKeyCache;
 use proof::files::json;
 use proof::verify::Proof;
 
-use crate::apps::milliseconds;
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
 use crate::formats::{read_proof, read_public};
@@ -51,9 +51,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Prove(arguments) => circuit::prove(&arguments, output),
         Command::Verify(arguments) => circuit::verify(&arguments, output),
         Command::Export(what) => export::run(what, output),
-        Command::Audit { app, r1cs, wtns } => {
-            audit::run(app.as_deref(), r1cs.as_deref(), wtns.as_deref(), output)
-        }
+        Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { file } => inspect::run(&file, output),
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),
@@ -62,10 +60,8 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Fold(rest) => Err(crate::outside::run("fold", &rest, arguments.json)),
         Command::Compare(options) => crate::compare::run(&options, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
-        Command::Mixer(command) => applications::mixer(command, output),
-        Command::Password(command) => applications::password(&command, output),
-        Command::Merkle(command) => applications::merkle(command, output),
-        Command::Token(command) => applications::token(command, output),
+        Command::New(arguments) => new::run(&arguments, output),
+        Command::Application(command) => command.run(remembered(), output),
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs the commands of a system, each in a process of its own, and measures them.
 
+use std::fmt::Display;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -122,7 +123,7 @@ impl<'a> Runner<'a> {
                 // Without a Solidity compiler, the command has no result, and the gas remains unknown.
                 let call = self.run(&format!("call {files} public.json"))?;
                 if call.result["accepted"] == false {
-                    return Err(self.failure("the contract refused a valid proof".to_owned()));
+                    return Err(self.failure("the contract refused a valid proof"));
                 }
                 (costs.gas, costs.contract_bytes) =
                     (call.number("gas"), call.number("contract_bytes"));
@@ -155,10 +156,13 @@ impl<'a> Runner<'a> {
             timestamp: 1,
         };
         let mut chain = Chain::new(1, block);
-        let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin)?;
-        let address = chain.deploy(SENDER, &code, &[])?.created;
+        let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin);
+        let code = code.map_err(|error| self.failure(error))?;
+        let deployed = chain.deploy(SENDER, &code, &[]);
+        let address = deployed.map_err(|error| self.failure(error))?.created;
         let calldata = solidity::calldata(&proof, &public).into();
-        costs.gas = Some(chain.send(SENDER, address, U256::ZERO, calldata)?.gas as f64);
+        let receipt = chain.send(SENDER, address, U256::ZERO, calldata);
+        costs.gas = Some(receipt.map_err(|error| self.failure(error))?.gas as f64);
         costs.contract_bytes = Some(chain.code(address).len() as f64);
         Ok(())
     }
@@ -176,9 +180,11 @@ impl<'a> Runner<'a> {
         self.directory.path().join(name)
     }
 
-    fn failure(&self, problem: String) -> CliError {
-        let system = self.system.name.clone();
-        CliError::Compare { system, problem }
+    fn failure(&self, problem: impl Display) -> CliError {
+        CliError::Compare {
+            system: self.system.name.clone(),
+            problem: format!("{problem}"),
+        }
     }
 
     fn repeat<T>(&self, work: impl Fn() -> Result<T, CliError>) -> Result<Vec<T>, CliError> {

@@ -2,9 +2,18 @@
 
 use std::sync::LazyLock;
 
-use alloy_primitives::U256;
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
+use merkle_proof::Membership;
+use merkle_proof::identity::{number_of, scope_of};
+use proof::statement::Statement;
+use rand::rngs::OsRng;
+use smart_contracts::abi::Membership::{AlreadySignalled, signalCall};
+use smart_contracts::chain::assert_reverts;
+use smart_contracts::contracts::MEMBERSHIP;
+use smart_contracts::words::word;
 use zk_prove_halo2::contract::{self, Deployed};
 
 use crate::PROVED;
@@ -20,7 +29,7 @@ static CODE: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
 /// Runs `test` with the contract and the calldata of a valid proof.
 fn with_contract(test: impl FnOnce(Deployed, Vec<u8>)) {
     if let Some(code) = &*CODE {
-        let calldata = contract::calldata(&PROVED.public, &PROVED.proof).unwrap();
+        let calldata = contract::calldata(&PROVED.public, &PROVED.proof);
         test(Deployed::new(code).unwrap(), calldata);
     }
 }
@@ -41,7 +50,18 @@ fn valid_proof_is_accepted_within_size_and_gas() {
     with_contract(|mut contract, calldata| {
         let (gas, bytes) = (contract.call(&calldata).unwrap(), contract.code_bytes());
         assert!(gas < 400_000 && bytes < 20_000, "{gas} gas, {bytes} bytes");
-        assert!(contract.call(&calldata[..calldata.len() - 1]).is_err());
+        let longer = [&PROVED.proof[..], &[0]].concat();
+        assert!(
+            contract
+                .call(&contract::calldata(&PROVED.public, &longer))
+                .is_err()
+        );
+        let more = [&PROVED.public[..], &[Fr::from(0)]].concat();
+        assert!(
+            contract
+                .call(&contract::calldata(&more, &PROVED.proof))
+                .is_err()
+        );
     });
 }
 
@@ -62,6 +82,32 @@ fn nullifier_or_any_other_word_plus_r_is_refused() {
         for error in &errors[errors.len() - 4..] {
             assert_eq!(error, "the contract reverted with NotInField()");
         }
+    });
+}
+
+#[test]
+fn membership_contract_counts_a_member_once() {
+    with_contract(|Deployed { mut chain, address }, _| {
+        let (sender, topic) = (Address::repeat_byte(2), B256::repeat_byte(1));
+        let (mut public, private) = Membership::example(&mut OsRng);
+        let arguments = (address, sender, word(public.root)).abi_encode_params();
+        let deployed = chain.deploy(sender, &MEMBERSHIP.creation_code(), &arguments);
+        let group = deployed.unwrap().created;
+        public.scope = scope_of(chain.chain_id(), group.into_array(), topic.0);
+        public.nullifier = gadgets::nullifier::scoped(private.secret, public.scope);
+        public.signal = number_of(b"yes");
+        let prover = PROVED.keys.prover().unwrap();
+        let mut call = signalCall {
+            proof: prover.prove(&public, &private).unwrap().into(),
+            nullifier: word(public.nullifier),
+            topic,
+            message: Bytes::from_static(b"yes"),
+        };
+        let mut send = |call: &signalCall| chain.call(sender, group, U256::ZERO, call).map(drop);
+        send(&call).unwrap();
+        assert_reverts(send(&call), &AlreadySignalled {});
+        call.nullifier += U256::from_limbs(Fr::MODULUS.0);
+        assert!(send(&call).is_err());
     });
 }
 
