@@ -108,7 +108,12 @@ fn parse<'a, T, E: Error + Send + Sync + 'static>(
 }
 
 pub(crate) fn read_r1cs(path: &Path) -> Result<R1cs, CliError> {
-    Ok(parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)?.0)
+    Ok(read_labelled_r1cs(path)?.0)
+}
+
+/// Reads constraints, and the number of the signal behind each wire.
+pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), CliError> {
+    parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)
 }
 
 pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {

@@ -3,14 +3,14 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use ark_bn254::Fr;
 use circuit_audit::{AuditOptions, Report, audit, read_names};
-use proof::files::r1cs::{self, Labels};
+use proof::files::r1cs::Labels;
 use proof::files::wtns;
 use zeroize::Zeroizing;
 
 use super::Outcome;
 use crate::error::CliError;
+use crate::formats::{read_labelled_r1cs, read_witness};
 use crate::output::Output;
 use crate::{paths, statements};
 
@@ -57,7 +57,7 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     if let Some(second) = &arguments.second_wtns {
         paths::refuse_existing(second)?;
     }
-    let (circuit, labels) = r1cs::read(&paths::map(path)?).map_err(CliError::file(path))?;
+    let (circuit, labels) = read_labelled_r1cs(path)?;
     let witness = arguments.wtns.as_deref().map(read_witness).transpose()?;
     let mut notes = Vec::new();
     let beside = path.with_extension("sym");
@@ -91,12 +91,6 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     }
     report.notes.extend(notes);
     Ok(report)
-}
-
-fn read_witness(path: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {
-    let bytes = Zeroizing::new(paths::read(path)?);
-    let wires = wtns::read(&bytes).map_err(CliError::file(path))?;
-    Ok(Zeroizing::new(wires))
 }
 
 fn names(path: &Path, labels: &Labels) -> Result<BTreeMap<u32, String>, CliError> {

@@ -91,6 +91,10 @@ fn file_of_the_wrong_kind_is_named_with_a_remedy() {
             "verify --keys final.zkey --proof proof.json --public public.json",
             "pass the directory",
         ),
+        (
+            "audit --r1cs circuit.circom",
+            "circom circuit.circom --r1cs",
+        ),
         ("ptau verify final.zkey", "contains a proving key"),
     ] {
         let said = ends_with(1, place.path(), command);
