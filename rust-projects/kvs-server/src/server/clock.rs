@@ -9,6 +9,7 @@ use commands::keyspace;
 use storage::{Batch, Durability};
 
 use super::EXPIRE_SLICE;
+use super::damage::DamagedAsEmpty;
 
 /// The clock by which keys expire.
 pub(crate) struct Clock {
@@ -110,7 +111,8 @@ fn remove_expired(engine: &dyn Durability, time: StoreTime) -> commands::Result<
     loop {
         let mut batch = Batch::new();
         let max_bytes = keyspace::EXPIRY_STEP_BYTES;
-        keyspace::expire_due(engine.latest(), time, EXPIRE_SLICE, max_bytes, &mut batch)?;
+        let reader = DamagedAsEmpty(engine.latest());
+        keyspace::expire_due(&reader, time, EXPIRE_SLICE, max_bytes, &mut batch)?;
         if batch.is_empty() {
             return Ok(());
         }

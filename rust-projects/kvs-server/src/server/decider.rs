@@ -22,6 +22,7 @@ use wire::Protocol;
 use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
+use super::damage::{DamagedAsEmpty, is_removal};
 use super::pending::{Pending, View};
 
 /// Executes the commands of all connections, one after another.
@@ -164,9 +165,10 @@ impl Pipeline<'_> {
             host,
             read_bytes: &self.read_bytes,
         };
+        let removing = DamagedAsEmpty(&view);
         let mut env = SessionContext {
             context: Context {
-                reader: &view,
+                reader: if is_removal(args) { &removing } else { &view },
                 version: commands::Version::LATEST,
                 now: self.now,
                 limits: self.decider.limits,
@@ -229,6 +231,7 @@ impl Pipeline<'_> {
             host,
             read_bytes: &self.read_bytes,
         };
+        let view = DamagedAsEmpty(&view);
         let eviction = state.local.plan_eviction(&view, self.now)?;
         let mut batch = Batch::new();
         let evicted = eviction.apply(&view, &mut batch)?;
@@ -253,7 +256,10 @@ impl Pipeline<'_> {
             return Ok((false, 0));
         }
         let engine = &*self.decider.engine;
-        let (reader, max_bytes) = (engine.latest(), keyspace::EXPIRY_STEP_BYTES);
+        let (reader, max_bytes) = (
+            &DamagedAsEmpty(engine.latest()),
+            keyspace::EXPIRY_STEP_BYTES,
+        );
         let swept = keyspace::expire_due(reader, self.now, limit, max_bytes, &mut state.batch)?;
         if state.batch.is_empty() {
             return Ok((false, 0));

@@ -7,6 +7,7 @@ mod backup;
 mod clock;
 mod committer;
 mod config;
+mod damage;
 mod decider;
 mod handler;
 mod host;

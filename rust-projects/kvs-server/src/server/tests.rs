@@ -17,6 +17,7 @@ use wire::{Client, Reply};
 use super::*;
 
 mod bursts;
+mod damage;
 mod wakeups;
 
 const DEADLINE: Duration = Duration::from_secs(60);
@@ -49,6 +50,10 @@ impl TestServer {
     fn start(sync: SyncPolicy) -> Self {
         let disk = FaultFs::new();
         let engine = open_engine(&disk, sync);
+        Self::start_on(disk, engine, &[])
+    }
+
+    fn start_on(disk: FaultFs, engine: LogEngine, options: &'static [&'static str]) -> Self {
         let opened = open::OpenEngine {
             engine: Arc::new(engine.clone()),
             stats: Box::new(Vec::new),
@@ -58,7 +63,8 @@ impl TestServer {
         let (blocking, mut blocks) = mpsc::unbounded_channel::<Box<dyn FnOnce() + Send>>();
         let (sender, receiver) = std::sync::mpsc::channel();
         let thread = thread::spawn(move || {
-            let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
+            let args = Args::parse_from(["kvs-server"].iter().chain(options));
+            let config = Config::new(&args).unwrap();
             let (committer, committing) = Committer::start(Arc::clone(&opened.engine)).unwrap();
             let runtime = runtime(1).unwrap();
             runtime.block_on(async {

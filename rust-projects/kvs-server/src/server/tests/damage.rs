@@ -1,0 +1,60 @@
+//! Tests of a server whose disk has a damaged value.
+
+use storage::Engine;
+use storage::file::FileSystem;
+
+use super::*;
+
+/// Starts a server with the key `damaged`, whose value has a wrong byte.
+fn start(expires_at_ms: Option<u64>, options: &'static [&'static str]) -> TestServer {
+    let disk = FaultFs::new();
+    let engine = open_engine(&disk, SyncPolicy::Always);
+    let mut batch = storage::Batch::new();
+    commands::keyspace::set(&mut batch, b"damaged", &[b'#'; 1000], expires_at_ms);
+    engine.write(&batch).unwrap();
+    for path in disk.list(Path::new("/data")).unwrap() {
+        let content = disk.read(&path).unwrap();
+        if let Some(at) = content.windows(100).position(|bytes| bytes == [b'#'; 100]) {
+            let file = disk.open(&path).unwrap();
+            file.write_all_at(b"?", at as u64 + 50).unwrap();
+        }
+    }
+    TestServer::start_on(disk, engine, options)
+}
+
+#[test]
+fn damaged_key_can_be_deleted_but_not_read() {
+    let server = start(None, &[]);
+    let mut client = server.client();
+    error_of(call(&mut client, "GET damaged"));
+    error_of(call(&mut client, "GETDEL damaged"));
+    assert_eq!(call(&mut client, "del damaged"), Reply::Integer(1));
+    assert_eq!(call(&mut client, "GET damaged"), Reply::Null);
+}
+
+#[test]
+fn damaged_key_does_not_stop_the_expiry_of_other_keys() {
+    let server = start(Some(0), &[]);
+    let mut batch = storage::Batch::new();
+    commands::keyspace::set(&mut batch, b"other", b"value", Some(1));
+    server.engine.write(&batch).unwrap();
+    // The test server does not remove expired keys itself.
+    let engine: Arc<dyn Durability> = Arc::new(server.engine.clone());
+    let config = Config::new(&Args::parse_from(["kvs-server"])).unwrap();
+    let (committer, committing) = Committer::start(Arc::clone(&engine)).unwrap();
+    let executor = Executor::new(engine, Arc::clone(&committer), &config).unwrap();
+    assert_eq!(executor.burst().expire(EXPIRE_SLICE).unwrap(), (false, 1));
+    committer.stop(committing);
+}
+
+#[test]
+fn damaged_key_does_not_stop_eviction() {
+    let options = &["--max-memory=5kb", "--max-memory-policy=allkeys-lru"];
+    let server = start(None, options);
+    let mut client = server.client();
+    for number in 0..20 {
+        let request = format!("SET key{number} {number:01000}");
+        assert_eq!(call(&mut client, &request), Reply::OK);
+    }
+    assert_eq!(call(&mut client, "GET damaged"), Reply::Null);
+}
