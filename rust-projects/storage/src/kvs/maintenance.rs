@@ -1,5 +1,6 @@
 //! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the disk-space reserve.
 
+use std::cell::Cell;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -93,7 +94,7 @@ impl Background {
 }
 
 fn run(shared: &EngineInner) {
-    let mut synced = Instant::now();
+    let synced = Cell::new(Instant::now());
     let tick = match shared.options.sync {
         SyncPolicy::Interval(interval) => interval.min(TICK),
         SyncPolicy::Always | SyncPolicy::Never => TICK,
@@ -102,13 +103,7 @@ fn run(shared: &EngineInner) {
     let (mut scrubber, mut next_scrub) = (Scrubber::new(), Instant::now() + scrub::STEP_PAUSE);
     let (mut busy_at, mut busy_end) = (Instant::now(), 0);
     while shared.pause(tick) {
-        if let SyncPolicy::Interval(interval) = shared.options.sync
-            && synced.elapsed() >= interval
-        {
-            synced = Instant::now();
-            // A failure poisons the engine; callers see the error on their next write.
-            let _ = shared.commit(true);
-        }
+        shared.sync_if_due(&synced);
         if Instant::now() < rest_until {
             continue;
         }
@@ -116,11 +111,7 @@ fn run(shared: &EngineInner) {
         if end.abs_diff(busy_end) >= IDLE_BYTES {
             (busy_at, busy_end) = (Instant::now(), end);
         }
-        let pace = Pacer {
-            shared,
-            began: Instant::now(),
-            due: std::cell::Cell::new(Duration::ZERO),
-        };
+        let pace = Pacer::new(shared, &synced);
         // On a full disk or a damaged file the work is tried again later. Until it succeeds, `Stats::maintenance_error`
         // has the reason.
         let outcome = shared.maintain(busy_at.elapsed() >= IDLE_TIME, &|bytes| pace.spend(bytes));
@@ -139,11 +130,23 @@ struct Pacer<'a> {
     shared: &'a EngineInner,
     began: Instant,
     /// Time from `began` until compaction may continue without exceeding the configured rate.
-    due: std::cell::Cell<Duration>,
+    due: Cell<Duration>,
+    /// Time of the last sync for [`SyncPolicy::Interval`]. A compaction can take much longer than the interval.
+    synced: &'a Cell<Instant>,
 }
 
-impl Pacer<'_> {
+impl<'a> Pacer<'a> {
+    fn new(shared: &'a EngineInner, synced: &'a Cell<Instant>) -> Self {
+        Self {
+            shared,
+            began: Instant::now(),
+            due: Cell::new(Duration::ZERO),
+            synced,
+        }
+    }
+
     fn spend(&self, bytes: u64) -> bool {
+        self.shared.sync_if_due(self.synced);
         let rate = self.shared.options.compaction_bytes_per_second.max(1);
         let rate = if self.is_urgent() { rate * HURRY } else { rate };
         let now = self.began.elapsed();
@@ -170,6 +173,17 @@ impl Pacer<'_> {
 }
 
 impl EngineInner {
+    /// Syncs if the policy is [`SyncPolicy::Interval`] and the interval has passed since `synced`.
+    fn sync_if_due(&self, synced: &Cell<Instant>) {
+        if let SyncPolicy::Interval(interval) = self.options.sync
+            && synced.get().elapsed() >= interval
+        {
+            synced.set(Instant::now());
+            // A failure poisons the engine; callers see the error on their next write.
+            let _ = self.commit(true);
+        }
+    }
+
     /// Waits for `time`, and syncs when requested. Returns `false` when the thread must stop.
     fn pause(&self, time: Duration) -> bool {
         let until = Instant::now() + time;
@@ -269,6 +283,20 @@ mod tests {
             attempts as f64 <= periods + 2.0,
             "{attempts} attempts in {periods} periods"
         );
+    }
+
+    #[test]
+    fn interval_sync_continues_during_compaction() {
+        let options = Options {
+            files: Arc::new(FaultFs::new()),
+            background: false,
+            ..Options::default().with_sync(SyncPolicy::Interval(Duration::ZERO))
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        engine.put(b"key", b"value").unwrap();
+        assert_eq!(engine.stats().syncs, 0);
+        assert!(Pacer::new(&engine.shared, &Cell::new(Instant::now())).spend(1));
+        assert_eq!(engine.stats().syncs, 1);
     }
 
     #[test]
