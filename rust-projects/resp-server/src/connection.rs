@@ -26,12 +26,14 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: usize = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
-/// Duration from which a call of the handler counts as slow.
-const SLOW_CALL: Duration = Duration::from_millis(250);
-/// Maximum total duration of the slow calls without replies, after the client has closed the connection. Other calls have no limit, because a
-/// client may send writes after CLIENT REPLY OFF and close the connection at once.
+/// Time that a request may take on average. The time above it is *excess time*.
+const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
+/// Excess time without replies after which the server looks for the end of the stream.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Maximum excess time after the client has closed the connection. Fast requests have no limit, because a client may send writes after CLIENT
+/// REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
-/// After a slow call without replies, the server looks for the end of the stream for up to this time, and up to [`READ_AHEAD_BYTES`].
+/// The server looks for the end of the stream for up to this time, and up to [`READ_AHEAD_BYTES`].
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
 const READ_AHEAD_BYTES: usize = 1 << 20;
 
@@ -61,6 +63,8 @@ pub struct Requests {
     /// The next request and its remaining delay, if the request contains a password and must wait before the password is checked.
     delayed: Option<(Request, Duration)>,
     error: Option<ProtocolError>,
+    /// Number of requests that the handler has taken in its current call.
+    taken: u32,
 }
 
 impl Requests {
@@ -80,6 +84,7 @@ impl Requests {
             client,
             delayed: None,
             error: None,
+            taken: 0,
         }
     }
 
@@ -117,7 +122,10 @@ impl Requests {
                 self.delayed = Some((request, delay));
                 None
             }
-            Ok(request) => request,
+            Ok(request) => {
+                self.taken += u32::from(request.is_some());
+                request
+            }
             Err(error) => {
                 // Keep the error: the connection reports it after the replies to the earlier requests.
                 self.error = Some(error);
@@ -148,7 +156,8 @@ pub(crate) struct Connection<'a, S, H> {
     requests: Requests,
     output: Vec<u8>,
     read_size: ReadSize,
-    /// Total duration of the slow calls without replies since the client closed the connection.
+    excess: ExcessTime,
+    /// Total excess time since the client closed the connection.
     time_after_close: Duration,
 }
 
@@ -166,6 +175,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             requests,
             output: Vec::new(),
             read_size: ReadSize(IDLE_BUFFER_BYTES),
+            excess: ExcessTime::default(),
             time_after_close: Duration::ZERO,
             server: Arc::clone(&slot.server),
         }
@@ -199,6 +209,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             }
             self.report_memory();
             let received = self.requests.input.len();
+            self.excess.allow(std::mem::take(&mut self.requests.taken));
             if !self.output.is_empty() {
                 self.send().await?;
             } else if !self.requests.is_restricted {
@@ -247,9 +258,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Fails if the client has gone and its requests take too long. `duration` is the time of a call of the handler that produced no replies.
     /// Without replies no write can fail, so only the end of the stream shows that the client has gone.
     async fn check_abandoned(&mut self, duration: Duration) -> Result<(), ConnectionError> {
-        if duration < SLOW_CALL {
+        let Some(excess) = self.excess.spend(duration) else {
             return Ok(());
-        }
+        };
         let (stream, input) = (&mut self.stream, &mut self.requests.input);
         let before = input.len();
         let finds_end = async {
@@ -262,7 +273,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             false
         };
         if time::timeout(READ_AHEAD_TIMEOUT, finds_end).await == Ok(true) {
-            self.time_after_close += duration;
+            self.time_after_close += excess;
         }
         count(&self.server.clients.stats.bytes_in, input.len() - before);
         match self.time_after_close > MAX_TIME_AFTER_CLOSE {
@@ -429,6 +440,27 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     }
 }
 
+/// The time by which the requests of a connection exceed [`TIME_PER_REQUEST`].
+#[derive(Default)]
+struct ExcessTime {
+    /// Time that the requests have not used yet. A handler may execute a request in a later call than it takes the request.
+    allowed: Duration,
+    unreported: Duration,
+}
+
+impl ExcessTime {
+    fn allow(&mut self, requests: u32) {
+        self.allowed = (self.allowed + requests * TIME_PER_REQUEST).min(MAX_TIME_AFTER_CLOSE);
+    }
+
+    /// Counts a call of the handler. Returns the excess time since the last result, once it reaches [`CHECK_INTERVAL`].
+    fn spend(&mut self, duration: Duration) -> Option<Duration> {
+        self.unreported += duration.saturating_sub(self.allowed);
+        self.allowed = self.allowed.saturating_sub(duration);
+        (self.unreported >= CHECK_INTERVAL).then(|| std::mem::take(&mut self.unreported))
+    }
+}
+
 /// The event that ended a wait for the client.
 enum Progress {
     SentAll,
@@ -517,6 +549,21 @@ mod tests {
             assert!(requests.take().is_some());
             assert_eq!([requests.take(), requests.take()], [None, None], "{login}");
         }
+    }
+
+    #[test]
+    fn excess_time_depends_on_the_time_per_request() {
+        let total_ms = |requests, call_ms| {
+            let mut excess = ExcessTime::default();
+            let calls = (0..100).filter_map(|_| {
+                excess.allow(requests);
+                excess.spend(Duration::from_millis(call_ms))
+            });
+            calls.sum::<Duration>().as_millis()
+        };
+        assert_eq!(total_ms(1000, 500), 0);
+        assert_eq!(total_ms(1, 51), 5000);
+        assert_eq!(total_ms(10, 60), 5000);
     }
 
     #[test]
