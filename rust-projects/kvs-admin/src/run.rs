@@ -72,6 +72,9 @@ fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
     let mut line = Line::new("verify:");
     let found = kvs::verify(dir, &RealFs, &mut |at| line.show(at.done, at.total))?;
     drop(line);
+    if found.is_sound() && kvs::has_unusable_list(&RealFs, dir)? {
+        return Err(Failure::UnusableList(dir.to_owned()));
+    }
     report::print(&Verified::from(&found), json)?;
     Ok(exit_code(found.is_sound()))
 }

@@ -261,6 +261,7 @@ fn backup_without_an_intact_segment_list_is_not_restored() {
         assert_code(&run(&["backup", &data.dir, &backup]), 0);
         fs::remove_file(data.path("backup/0000000001.segment")).unwrap();
         fs::write(data.path("backup/segments.hint"), list).unwrap();
+        assert_code(&run(&["verify", &backup]), 1);
         let output = run(&["restore", &backup, &restored]);
         assert_code(&output, 1);
         assert!(stderr(&output).contains("kvs-admin backup"), "{output:?}");
