@@ -84,6 +84,7 @@ pub(crate) fn add_services(routes: Routes, shared: &Shared, inbox: &NodeHandle) 
     tokio::spawn(upkeep::learn_api(Arc::clone(&store)));
     tokio::spawn(upkeep::renew_windows(Arc::clone(&store)));
     tokio::spawn(upkeep::run_gc(Arc::clone(&store)));
+    tokio::spawn(upkeep::run_expiry(Arc::clone(&store)));
     let routes = routes
         .add_service(kv)
         .add_service(PdServer::new(placement.clone()))

@@ -18,9 +18,10 @@ use crate::node::cluster_state::ClusterState;
 
 /// Pause between two rounds of garbage collection.
 const PAUSE: Duration = Duration::from_secs(5);
-/// One in this many rounds of garbage collection also removes expired raw values. Clients never see these values, so their removal is not
-/// urgent.
-const ROUNDS_TO_EXPIRE: u32 = 12;
+/// Pause between two searches for expired raw values. Clients never see these values, so their removal is not urgent.
+const EXPIRY_PAUSE: Duration = Duration::from_secs(60);
+/// Maximum number of bytes of unexpired raw values that this search reads per second.
+const EXPIRY_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 /// Pause between two checks of the timestamp window. Half of the window lasts for 1.5 s.
 const RENEWAL: Duration = Duration::from_millis(500);
 /// Pause before the next attempt to learn the API version.
@@ -53,44 +54,44 @@ pub(super) async fn renew_windows(store: Arc<Store>) {
     }
 }
 
-/// Removes old versions and expired raw values. Never returns.
+/// Removes old versions. Never returns.
 pub(super) async fn run_gc(store: Arc<Store>) {
     let mut collected = (Term::default(), Timestamp::ZERO);
-    for expires in (1..=ROUNDS_TO_EXPIRE)
-        .cycle()
-        .map(|nth| nth == ROUNDS_TO_EXPIRE)
-    {
+    loop {
         sleep(PAUSE).await;
-        // If a round fails, for example because leadership was lost, the next round removes what is left.
-        match round(&store, &mut collected, expires).await {
-            Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}
-            Err(why) => {
-                tracing::warn!(%why, "garbage collection failed, and is repeated in a few seconds");
-            }
+        log_failure(round(&store, &mut collected).await);
+    }
+}
+
+/// Removes expired raw values. Never returns.
+pub(super) async fn run_expiry(store: Arc<Store>) {
+    loop {
+        sleep(EXPIRY_PAUSE).await;
+        if store.standing().leader == Some(store.node()) {
+            log_failure(expire(&store).await);
         }
     }
 }
 
-async fn round(
-    store: &Arc<Store>,
-    collected: &mut (Term, Timestamp),
-    expires: bool,
-) -> Result<(), Failure> {
+/// Logs why a round has failed, unless leadership was lost. The next round removes what is left.
+fn log_failure(result: Result<(), Failure>) {
+    match result {
+        Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}
+        Err(why) => tracing::warn!(%why, "garbage collection failed, and is repeated later"),
+    }
+}
+
+async fn round(store: &Arc<Store>, collected: &mut (Term, Timestamp)) -> Result<(), Failure> {
     let standing = store.standing();
     if standing.leader != Some(store.node()) {
         return Ok(());
     }
-    // A failure to remove one kind of data must not stop the removal of the other kind.
-    let expired = match expires {
-        true => expire(store).await,
-        false => Ok(()),
-    };
     let safe_point = store.safe_points().await?.safe_point();
     if *collected != (standing.term, safe_point) {
         collect(store, safe_point).await?;
         *collected = (standing.term, safe_point);
     }
-    expired
+    Ok(())
 }
 
 /// Removes the versions below the safe point that no transaction can read.
@@ -136,7 +137,8 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
             None => return Ok(()),
             Some(last) => range.start = Bound::Excluded(last),
         }
-        sleep(BREATH).await;
+        let pause = Duration::from_secs_f64(page.living_bytes as f64 / EXPIRY_BYTES_PER_SECOND);
+        sleep(pause.max(BREATH)).await;
     }
 }
 
@@ -187,7 +189,7 @@ mod tests {
         let counts = |world: &World| (count(world, &versions), count(world, &values));
         assert_eq!(counts(&world), (before, before));
         let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected, false).await.unwrap();
+        round(&world.store, &mut collected).await.unwrap();
         assert_eq!(
             counts(&world),
             (before, before),
@@ -198,7 +200,7 @@ mod tests {
             points.advance(last.previous().unwrap(), 0);
         });
         advance.await.unwrap();
-        round(&world.store, &mut collected, false).await.unwrap();
+        round(&world.store, &mut collected).await.unwrap();
         // One version of each key is left. The first key has another one, which is newer than the safe point.
         let after = 2 * PAGE + 1;
         assert_eq!(counts(&world), (after, after));
@@ -238,7 +240,7 @@ mod tests {
             .change_safe_points(move |points| points.advance(safe_point, 0));
         advance.await.unwrap();
         let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected, false).await.unwrap();
+        round(&world.store, &mut collected).await.unwrap();
         let columns = MvccReader::new(&*world.node.engine);
         assert_eq!(columns.value(&first, Timestamp::MAX).unwrap(), None);
         assert_eq!(
@@ -398,8 +400,7 @@ mod tests {
         }
         let raw = values::column(&KeyRange::all());
         assert_eq!(count(&world, &raw), 3 * (PAGE + 1));
-        let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected, true).await.unwrap();
+        expire(&world.store).await.unwrap();
         assert_eq!(count(&world, &raw), 2 * (PAGE + 1));
     }
 }

@@ -15,6 +15,8 @@ use percolator::{Decided, MvccReader};
 use storage::{Batch, Direction, KeyRange, Reader};
 
 const COLUMN: u8 = b'k';
+/// Size of unexpired values after which a page of the search for expired values ends, in bytes.
+const PAGE_BYTES: usize = 1 << 20;
 
 fn engine_key(key: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(1 + key.len());
@@ -167,6 +169,8 @@ pub(super) struct Expired {
     pub(super) keys: Vec<Bytes>,
     /// The last key of the page; `None` if the search has reached the end of the range.
     pub(super) last: Option<Bytes>,
+    /// Total size of the values that have not expired.
+    pub(super) living_bytes: usize,
 }
 
 /// Searches up to `limit` raw keys of a range for expired values.
@@ -185,8 +189,10 @@ pub(super) fn expired(
         let key = key.slice(1..);
         if living(&key, &envelope, now_ms)?.is_none() {
             page.keys.push(key.clone());
+        } else {
+            page.living_bytes += envelope.len();
         }
-        if seen + 1 == limit {
+        if seen + 1 == limit || page.living_bytes >= PAGE_BYTES {
             page.last = Some(key);
             break;
         }
@@ -251,6 +257,16 @@ mod tests {
         put(&engine, "a", Some(1000));
         carry_out(&engine, &expire);
         assert!(!is_stored(&engine, "a") && is_stored(&engine, "b"));
+    }
+
+    #[test]
+    fn search_for_expired_values_ends_a_page_after_a_large_value() {
+        let engine = engine();
+        let large = encode(&vec![0; PAGE_BYTES], None);
+        engine.put(&engine_key(b"aa"), &large).unwrap();
+        let page = expired(&engine, &KeyRange::all(), 1001, 10).unwrap();
+        assert_eq!(page.last, Some("aa".into()));
+        assert_eq!(page.living_bytes, large.len());
     }
 
     #[test]
