@@ -1,7 +1,7 @@
 //! Write requests: those of this server's clients until they are applied, and those that other servers forward to the leader.
 //!
 //! A leader proposes the requests of its clients. A follower forwards them to the leader. Both try again when the leader changes, or when a request
-//! is not answered in time. So the log may contain a request several times; sessions ensure that it is applied once. The server that received the
+//! is not answered in time. So the log may contain a request once for each term; sessions ensure that it is applied once. The server that received the
 //! request applies it like all others and computes the reply itself, so replies are not sent between servers. The module `scripts` describes the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +42,8 @@ pub(crate) struct Requests {
     attempts: u64,
     /// The latest forwarded attempt from each server, as a pair: how many times that server has started, and the number of the attempt.
     seen: BTreeMap<NodeId, (u64, u64)>,
+    /// For each other server, its unanswered requests that this leader has accepted: the number of the attempt, by term, boot and sequence number.
+    accepted: BTreeMap<NodeId, BTreeMap<(Term, u64, u64), u64>>,
 }
 
 impl Requests {
@@ -92,6 +94,28 @@ impl Requests {
     /// Returns the lowest sequence number for which a client may still wait.
     pub(crate) fn first_awaited(&self) -> u64 {
         self.oldest(self.last_sequence + 1)
+    }
+
+    /// Records that the leader of `term` accepts a forwarded attempt. Returns false if it has already accepted another attempt of the request.
+    fn accept_once(&mut self, term: Term, Attempt { origin, number }: Attempt) -> bool {
+        let accepted = self.accepted.entry(origin.node).or_default();
+        while let Some(first) = accepted.first_entry()
+            && *first.key() < (term, origin.boot, origin.oldest)
+        {
+            first.remove();
+        }
+        let key = (term, origin.boot, origin.sequence);
+        *accepted.entry(key).or_insert(number) == number
+    }
+
+    /// Undoes [`Requests::accept_once`] for an attempt that is refused after all.
+    fn forget(&mut self, term: Term, Attempt { origin, number }: Attempt) {
+        let key = (term, origin.boot, origin.sequence);
+        if let Some(accepted) = self.accepted.get_mut(&origin.node)
+            && accepted.get(&key) == Some(&number)
+        {
+            accepted.remove(&key);
+        }
     }
 
     fn oldest(&self, sequence: u64) -> u64 {
@@ -231,7 +255,8 @@ impl Replica {
         attempts: impl IntoIterator<Item = Attempt>,
         why: Refused,
     ) {
-        for Attempt { origin, number } in attempts {
+        for attempt @ Attempt { origin, number } in attempts {
+            self.requests.forget(self.core.hard_state().term, attempt);
             if origin.node == self.core.id() {
                 self.not_proposed(origin.boot, origin.sequence, number, why);
                 continue;
@@ -291,7 +316,11 @@ impl Replica {
         };
         let why = if !self.is_leader() || term != self.core.hard_state().term {
             Refused::NotLeader(self.core.leader())
-        } else if outside_window || (self.is_behind() && !self.makes_room(&request)) {
+        } else if outside_window
+            || (self.is_behind() && !self.makes_room(&request))
+            || !self.requests.accept_once(term, attempt)
+        {
+            // Copies of a request would make a slow log even slower. The client does not get their refusal, because the first attempt is open.
             Refused::Busy
         } else if let Err(why) = self.admit_request(&request) {
             // Servers of version 0.1 do not know the reason `DiskFull`.

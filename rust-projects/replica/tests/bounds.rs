@@ -240,3 +240,20 @@ fn entries_from_before_a_restart_count_for_the_log_limit() {
     cluster.write(1, &set(6000));
     assert!(cluster.servers[&1].core().compacted().index > 0);
 }
+
+#[test]
+fn slow_write_through_a_follower_is_in_the_log_once() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    let large_entries = |cluster: &Cluster| {
+        let entries = cluster.servers[&leader].core().entries();
+        entries.filter(|entry| entry.size() > 2000).count()
+    };
+    cluster.hold_disk(follower);
+    let write = cluster.write(follower, &set(2000));
+    cluster.pass(2000);
+    assert_eq!(cluster.answer(write), None);
+    cluster.release_disk(follower);
+    assert!(applied(&mut cluster, write));
+    assert_eq!(large_entries(&cluster), 1);
+}

@@ -127,10 +127,15 @@ fn duplicate_of_a_request_refused_as_busy_is_ignored() {
     let mut server = Server::new();
     server.win();
     assert_eq!(server.forward(1, 1), Fate::Proposed);
-    assert_eq!(server.forward(1, 2), Fate::Refused(Refused::Busy));
+    let second = RequestId {
+        sequence: 2,
+        ..ORIGIN
+    };
+    let busy = Fate::Refused(Refused::Busy);
+    assert_eq!(server.forward_as(second, 1, 2), busy);
     server.persist();
-    assert_eq!(server.forward(1, 2), Fate::NoAnswer);
-    assert_eq!(server.forward(1, 3), Fate::Proposed, "a new sending");
+    assert_eq!(server.forward_as(second, 1, 2), Fate::NoAnswer);
+    assert_eq!(server.forward_as(second, 1, 3), Fate::Proposed);
 }
 
 #[test]
