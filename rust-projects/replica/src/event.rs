@@ -165,6 +165,9 @@ pub struct Actions {
     pub purge: Option<(LogId, Configuration)>,
     /// The new list of all members with their addresses and versions, if it has changed in this step.
     pub registry: Option<Arc<Registry>>,
+    /// Followers that will need another snapshot, because more than [`Settings::pin_bytes`] were written since their last one. The caller should
+    /// warn the operator.
+    pub outrun: Vec<NodeId>,
     /// The caller should end the process after all other actions. Contains the reason.
     pub stop: Option<Stop>,
 }

@@ -202,7 +202,9 @@ impl Replica {
                 return false;
             };
             *pin = (*pin).max(*matched);
-            *pin < end && self.bytes_behind(*pin) <= self.settings.pin_bytes
+            let is_outrun = *pin < end && self.bytes_behind(*pin) > self.settings.pin_bytes;
+            self.actions.outrun.extend(is_outrun.then_some(*peer));
+            *pin < end && !is_outrun
         });
         self.upkeep.pins = pins;
         self.upkeep.pins.values().min().copied()

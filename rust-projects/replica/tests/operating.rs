@@ -235,6 +235,7 @@ fn log_is_not_compacted_while_a_follower_gets_a_snapshot() {
     }
     assert!(log_bytes(&cluster, 1) <= 1500);
     assert_eq!(cluster.snapshots, 1);
+    assert!(cluster.outrun.is_empty());
 }
 
 #[test]
@@ -258,6 +259,7 @@ fn log_size_stays_limited_during_a_snapshot_transfer() {
         most = most.max(log_bytes(&cluster, 1));
     }
     assert!(most > PIN_BYTES / 2 && most <= PIN_BYTES + 1500, "{most}");
+    assert_eq!(cluster.outrun, [3]);
     assert!(log_bytes(&cluster, 1) <= 1500);
 }
 

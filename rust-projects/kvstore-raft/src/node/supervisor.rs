@@ -33,8 +33,8 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two requests for a snapshot, and between two checks of the engine for damage.
 const PAUSE: Duration = Duration::from_secs(1);
-/// Minimum time between two repairs that background checks start.
-const REPAIR_INTERVAL: Duration = Duration::from_secs(3600);
+/// Maximum time between two repairs while the engine reports damage.
+const MAX_REPAIR_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Everything that is needed to start the node's thread.
 pub(crate) struct Supervisor {
@@ -188,13 +188,48 @@ impl Supervisor {
     }
 }
 
-/// Tells the node's thread about damage that the engine finds in the background. Never completes.
+/// Tells the node's thread about damage that background work, a script or a TiKV request has found. Never completes.
 pub(crate) async fn report_damage(states: StateDirs, inbox: NodeHandle) {
+    let mut backoff = Backoff::default();
     loop {
-        tokio::time::sleep(PAUSE).await;
-        if states.damage().is_some() {
+        let is_damaged = states.damage().is_some();
+        if is_damaged {
             inbox.send(NodeRequest::CheckDamage);
-            tokio::time::sleep(REPAIR_INTERVAL).await;
         }
+        tokio::time::sleep(backoff.pause(is_damaged)).await;
+    }
+}
+
+/// The time between two repairs. It doubles with each repair, because a repair interrupts the node and may fail again. It shrinks while
+/// there is no damage.
+#[derive(Default)]
+struct Backoff(Duration);
+
+impl Backoff {
+    /// Returns the time until the next check for damage.
+    fn pause(&mut self, is_damaged: bool) -> Duration {
+        if !is_damaged {
+            self.0 = self.0.saturating_sub(PAUSE);
+            return PAUSE;
+        }
+        self.0 = (2 * self.0).clamp(REPAIR_TIMEOUT, MAX_REPAIR_INTERVAL);
+        self.0
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pause_after_a_repair_is_long_only_if_damage_persists() {
+        let mut backoff = Backoff::default();
+        assert_eq!(backoff.pause(true), REPAIR_TIMEOUT);
+        assert_eq!(backoff.pause(true), 2 * REPAIR_TIMEOUT);
+        let longest = (0..20).map(|_| backoff.pause(true)).max();
+        assert_eq!(longest, Some(MAX_REPAIR_INTERVAL));
+        let undamaged: Duration = (0..3600).map(|_| backoff.pause(false)).sum();
+        assert_eq!(undamaged, MAX_REPAIR_INTERVAL);
+        assert_eq!(backoff.pause(true), REPAIR_TIMEOUT);
     }
 }

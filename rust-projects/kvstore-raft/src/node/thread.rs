@@ -390,6 +390,12 @@ impl Node {
             self.peers.learn(&registry);
             self.shared.learn(&registry);
         }
+        for peer in actions.outrun.drain(..) {
+            tracing::warn!(
+                peer,
+                "the peer needs another snapshot, because clients wrote too much during the last one: reduce the writes, or raise --segment-mib"
+            );
+        }
         self.observer.look(self.replica.core());
         self.observer.check_clock(self.replica.clock_skew_ms());
         if let Some(snapshot) = actions

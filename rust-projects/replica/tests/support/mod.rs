@@ -35,6 +35,8 @@ pub(crate) struct Cluster {
     clients: Client,
     /// Number of snapshots that servers have received.
     pub(crate) snapshots: usize,
+    /// Followers about which the operator was warned, because they need another snapshot.
+    pub(crate) outrun: Vec<NodeId>,
     /// If set, snapshots are not delivered but collected here, to simulate a slow transfer.
     pub(crate) slow: Option<Vec<(NodeId, NodeId, PeerMessage)>>,
 }
@@ -96,6 +98,7 @@ impl Cluster {
             most_answers: 0,
             clients: 0,
             snapshots: 0,
+            outrun: Vec::new(),
             slow: None,
         };
         let founders = Configuration::of_voters(1..=founders);
@@ -238,6 +241,7 @@ impl Cluster {
             .extend(messages.map(|(to, message)| (node, to, message)));
         self.most_answers = self.most_answers.max(actions.answers.len());
         self.answers.extend(actions.answers);
+        self.outrun.extend(actions.outrun);
         self.stopped
             .extend(actions.stop.map(|reason| (node, reason)));
         if let Some(write) = actions.write {
