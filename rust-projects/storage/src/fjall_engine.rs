@@ -13,7 +13,9 @@
 //!
 //! # Limits
 //!
-//! - A full disk poisons the engine, because fjall cannot undo a write that it began; reads still work.
+//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
+//!   work.
+//! - fjall may take damage in its journal for the end of the journal, and then drops all later batches without an error.
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
 //! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`] skips those before
 //!   its first key, if an earlier scan has read them.
@@ -37,7 +39,7 @@ use bytes::Bytes;
 use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 
 use crate::file::{DirLock, FileSystem, RealFs};
-use crate::flush::{Backend, Flusher, flatten};
+use crate::flush::{Backend, Flusher, check_space, flatten};
 use crate::occupied::{Occupied, Span, successor};
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
@@ -51,6 +53,10 @@ const IDENTITY: Identity = Identity {
 
 /// The subdirectory with fjall's own files.
 const FILES: &str = "fjall";
+/// The name of [`FILES`] while fjall creates its files.
+const NEW_FILES: &str = "fjall.new";
+/// The name of the only keyspace.
+const KEYSPACE: &str = "default";
 
 /// The byte that prefixes every key.
 const KEY_TAG: u8 = 0;
@@ -114,6 +120,22 @@ fn translate(op: &'static str, dir: &Path, error: fjall::Error) -> Error {
             message: other.to_string(),
         },
     }
+}
+
+/// Creates fjall's files in `dir` atomically. fjall cannot open files whose creation was interrupted.
+fn create_files(dir: &Path) -> Result<()> {
+    let new = dir.join(NEW_FILES);
+    if RealFs.exists(&new)? {
+        std::fs::remove_dir_all(&new).map_err(|source| Error::io("remove", &new, source))?;
+    }
+    RealFs.create_dir_all(&new)?;
+    let created = Database::builder(&new).open().and_then(|database| {
+        database.keyspace(KEYSPACE, KeyspaceCreateOptions::default)?;
+        database.persist(PersistMode::SyncAll)
+    });
+    created.map_err(|error| translate("create", dir, error))?;
+    RealFs.rename(&new, &dir.join(FILES))?;
+    RealFs.sync_dir(dir)
 }
 
 fn tagged(key: &[u8]) -> Vec<u8> {
@@ -308,6 +330,9 @@ impl FjallEngine {
             return Err(Error::corrupt(&Identity::path(dir), 0, what));
         }
         IDENTITY.claim(&RealFs, dir)?;
+        if !RealFs.exists(&dir.join(FILES))? {
+            create_files(dir)?;
+        }
         Self::open_files(dir, policy, lock)
     }
 
@@ -319,7 +344,7 @@ impl FjallEngine {
         let database = Database::builder(dir.join(FILES)).open().map_err(fail)?;
         let options = KeyspaceCreateOptions::default;
         let store = Arc::new(Store {
-            keyspace: database.keyspace("default", options).map_err(fail)?,
+            keyspace: database.keyspace(KEYSPACE, options).map_err(fail)?,
             database,
             dir: dir.to_owned(),
             occupied: Mutex::new(Occupied::new(tagged_span(&KeyRange::all()))),
@@ -399,6 +424,7 @@ impl Durability for FjallEngine {
             return Ok(self.applied());
         }
         let store = &self.latest.0;
+        check_space(&RealFs, &store.dir, batch)?;
         self.flusher
             .apply(|| store.apply(batch, &View::latest(store)))
     }
@@ -483,6 +509,18 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn fjall_opens_after_an_interrupted_first_start() {
+        let dir = tempfile::tempdir().unwrap();
+        IDENTITY.claim(&RealFs, dir.path()).unwrap();
+        let new = dir.path().join(NEW_FILES);
+        std::fs::create_dir(&new).unwrap();
+        std::fs::write(new.join("0.jnl"), "").unwrap();
+        let engine = FjallEngine::open(dir.path(), SyncPolicy::Always).unwrap();
+        engine.put(b"key", b"value").unwrap();
+        assert!(!new.exists());
     }
 
     #[test]

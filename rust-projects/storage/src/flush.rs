@@ -6,6 +6,7 @@
 //! flushed.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::thread::JoinHandle;
@@ -14,7 +15,30 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
+use crate::file::FileSystem;
+use crate::kvs::Purpose;
 use crate::{Batch, EngineKind, Error, KeyRange, Keys, Op, Result, Seq, SyncPolicy};
+
+/// Disk space in bytes that new values must leave free; at most a quarter of the disk.
+const SPARE_BYTES: u64 = 256 << 20;
+
+/// Refuses a batch that stores values if the disk of `dir` is nearly full. The libraries cannot undo a write that they
+/// began, so a full disk would poison the engine.
+pub(crate) fn check_space(files: &dyn FileSystem, dir: &Path, batch: &Batch) -> Result<()> {
+    if Purpose::of(batch) != Purpose::Growth {
+        return Ok(());
+    }
+    let bytes = batch.ops().iter().map(|op| match op {
+        Op::Put { key, value } => (key.len() + value.len()) as u64,
+        Op::Delete { .. } | Op::DeleteRange { .. } => 0,
+    });
+    let space = files.space(dir);
+    // A library may write a value twice: to its log, and to its tree.
+    match space.available < SPARE_BYTES.min(space.total / 4) + 2 * bytes.sum::<u64>() {
+        true => Err(Error::DiskFull { path: dir.into() }),
+        false => Ok(()),
+    }
+}
 
 /// A storage library whose writes are flushed in groups.
 pub(crate) trait Backend: Send + Sync + 'static {
@@ -61,8 +85,13 @@ impl<B: Backend> Shared<B> {
     }
 
     fn poison(&self, failure: &Error) -> Error {
+        let cause = || match failure {
+            // The usual message says that deletes still work.
+            Error::DiskFull { path } => format!("the disk of {} is full", path.display()),
+            other => other.to_string(),
+        };
         Error::Poisoned {
-            cause: self.poison.get_or_init(|| failure.to_string()).clone(),
+            cause: self.poison.get_or_init(cause).clone(),
         }
     }
 
@@ -237,7 +266,6 @@ pub fn flatten<'a>(
 
 #[cfg(test)]
 mod tests {
-    use std::path::Path;
     use std::sync::atomic::AtomicBool;
     use std::sync::mpsc;
 
@@ -268,6 +296,21 @@ mod tests {
             Path::new("/data"),
             rustix::io::Errno::IO.into(),
         ))
+    }
+
+    #[test]
+    fn nearly_full_disk_accepts_only_deletions() {
+        let (disk, dir) = (crate::file::fault::FaultFs::new(), Path::new("/"));
+        let (mut put, mut delete) = (Batch::new(), Batch::new());
+        put.put("key", "value");
+        delete.delete("key");
+        disk.set_capacity(Some(1 << 20));
+        check_space(&disk, dir, &put).unwrap();
+        let file = disk.create(Path::new("/other")).unwrap();
+        file.write_all_at(&vec![1; 800 << 10], 0).unwrap();
+        let refused = check_space(&disk, dir, &put);
+        assert!(matches!(refused, Err(Error::DiskFull { .. })));
+        check_space(&disk, dir, &delete).unwrap();
     }
 
     #[test]

@@ -19,18 +19,24 @@
 //! - sled buffers writes in the process. Under [`SyncPolicy::Interval`] and [`SyncPolicy::Never`] a killed process
 //!   therefore loses what was not flushed. sled also flushes by itself every half second, and reclaims space then; it
 //!   only logs failures of these flushes.
-//! - A full disk poisons the engine, because sled cannot undo a write that it began; reads still work.
+//! - sled does not call fdatasync on Linux, so each flush of this engine syncs sled's files. But sled also moves old data
+//!   in the background without a sync, so a power failure can still lose acknowledged writes.
+//! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
+//!   work.
+//! - sled takes damage in its log for the end of the log, and drops all later batches without an error.
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
 
+use std::collections::BTreeSet;
+use std::io::ErrorKind;
 use std::ops::Bound;
 use std::path::{Path, PathBuf};
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Mutex, PoisonError, RwLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 
 use crate::file::{DirLock, FileSystem, RealFs};
-use crate::flush::{Backend, Flusher, flatten};
+use crate::flush::{Backend, Flusher, check_space, flatten};
 use crate::{
     Batch, Direction, Durability, Engine, EngineKind, Entries, Error, Identity, KeyRange, Keys,
     Limits, Owner, Reader, Result, Seq, SyncPolicy,
@@ -49,6 +55,8 @@ struct Store {
     /// Locked exclusively while a batch is applied, and shared by reads of more than one key.
     batches: RwLock<()>,
     dir: PathBuf,
+    /// The files with large pages that are durable.
+    synced_blobs: Mutex<BTreeSet<PathBuf>>,
     // Last field, so that sled closes its files before the lock is released.
     _lock: Box<dyn DirLock>,
 }
@@ -70,8 +78,12 @@ impl SledEngine {
             tree: open_tree(dir)?,
             batches: RwLock::new(()),
             dir: dir.to_owned(),
+            synced_blobs: Mutex::default(),
             _lock: lock,
         };
+        // sled does not sync the files that it creates.
+        RealFs.open(&dir.join("sled/conf"))?.sync_data()?;
+        RealFs.sync_dir(&dir.join("sled"))?;
         Flusher::new(EngineKind::Sled, policy, store).map(Self)
     }
 
@@ -217,9 +229,39 @@ impl Backend for Store {
     fn view(&self) {}
 
     fn flush(&self) -> Result<()> {
-        let flushed = self.tree.flush();
-        flushed.map(drop).map_err(|error| self.fail("sync", error))
+        let synced = self.synced_blobs.lock();
+        let mut synced = synced.unwrap_or_else(PoisonError::into_inner);
+        sync_files(&RealFs, &self.dir.join("sled"), &mut synced, || {
+            let flushed = self.tree.flush();
+            flushed.map(drop).map_err(|error| self.fail("sync", error))
+        })
     }
+}
+
+/// Calls `flush`, which makes sled write its buffers, and then syncs sled's files in `dir`. sled itself calls only
+/// sync_file_range, which writes neither the size of a file nor the cache of the disk.
+fn sync_files(
+    files: &dyn FileSystem,
+    dir: &Path,
+    synced_blobs: &mut BTreeSet<PathBuf>,
+    flush: impl FnOnce() -> Result<()>,
+) -> Result<()> {
+    // List the files first: a file that sled creates during the flush may be incomplete afterwards.
+    let blob_dir = dir.join("blobs");
+    let blobs = BTreeSet::from_iter(files.list(&blob_dir)?);
+    flush()?;
+    for path in blobs.difference(synced_blobs) {
+        match files.open(path) {
+            // sled has replaced the page.
+            Err(Error::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
+            file => file?.sync_data()?,
+        }
+    }
+    if blobs != *synced_blobs {
+        files.sync_dir(&blob_dir)?;
+        *synced_blobs = blobs;
+    }
+    files.open(&dir.join("db"))?.sync_data()
 }
 
 impl Reader for SledEngine {
@@ -268,6 +310,7 @@ impl Durability for SledEngine {
 
     fn submit(&self, batch: &Batch) -> Result<Seq> {
         self.limits().check(batch)?;
+        check_space(&RealFs, &self.store().dir, batch)?;
         match batch.is_empty() {
             true => Ok(self.applied()),
             false => self.0.apply(|| self.store().apply(batch)),
@@ -297,5 +340,38 @@ impl Durability for SledEngine {
 
     fn poisoned(&self) -> Option<String> {
         self.0.poisoned()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::file::fault::{Fault, FaultFs, Operation};
+
+    #[test]
+    fn flush_syncs_the_log_and_each_blob_once() {
+        let (disk, dir) = (FaultFs::new(), Path::new("/sled"));
+        disk.create_dir_all(&dir.join("blobs")).unwrap();
+        let syncs = Arc::new(Mutex::new(Vec::new()));
+        let recorded = Arc::clone(&syncs);
+        disk.fail_from(1, Fault::Io, move |operation| {
+            if let Operation::SyncData { path } | Operation::SyncDir { dir: path } = operation {
+                recorded.lock().unwrap().push(path.clone());
+            }
+            false
+        });
+        let mut synced = BTreeSet::new();
+        for (created, expected) in [
+            ("db", &["db"][..]),
+            ("blobs/1", &["blobs/1", "blobs", "db"]),
+            ("blobs/2", &["blobs/2", "blobs", "db"]),
+        ] {
+            disk.create(&dir.join(created)).unwrap();
+            sync_files(&disk, dir, &mut synced, || Ok(())).unwrap();
+            let expected = Vec::from_iter(expected.iter().map(|name| dir.join(name)));
+            assert_eq!(std::mem::take(&mut *syncs.lock().unwrap()), expected);
+        }
     }
 }

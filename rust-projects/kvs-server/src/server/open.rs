@@ -49,7 +49,12 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
                 stats: Box::new(move || figures(&data_stats(&stats))),
             })
         }
-        EngineKind::Sled => without_stats(SledEngine::open(dir, policy)?),
+        EngineKind::Sled => {
+            tracing::warn!(
+                "the engine `sled` may lose confirmed writes in a power failure: use `kvs` or `fjall` for important data"
+            );
+            without_stats(SledEngine::open(dir, policy)?)
+        }
         EngineKind::Fjall => {
             let engine = Arc::new(FjallEngine::open(dir, policy)?);
             Ok(OpenEngine {
