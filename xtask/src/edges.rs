@@ -56,6 +56,7 @@ const TABLE: &[(&str, &str)] = &[
     ("program", "ptau proof"),
     ("circom", "proof"),
     ("circuit-audit", "proof"),
+    ("noir", "gadgets proof program circuit-audit"),
     ("zk-store", "storage gadgets bn254"),
     ("smart-contracts", "gadgets proof"),
     (
@@ -68,7 +69,7 @@ const TABLE: &[(&str, &str)] = &[
     ("password-verifier", APPLICATION),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom program ptau proof smart-contracts statement-suite mixer token-transfer merkle-proof password-verifier",
+        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite mixer token-transfer merkle-proof password-verifier",
     ),
     (
         "bench",

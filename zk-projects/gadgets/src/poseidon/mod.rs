@@ -62,6 +62,13 @@ pub fn hash(inputs: &[Fr]) -> Fr {
     first
 }
 
+/// Returns the round constants of the paper for a state of `width` numbers, in the order in which the rounds use them. Poseidon2 takes its
+/// constants from the same endless sequence.
+pub fn round_constants(width: u32, partial_rounds: u32) -> impl Iterator<Item = Fr> {
+    let mut grain = grain::Grain::new(width, FULL_ROUNDS as u32, partial_rounds);
+    std::iter::repeat_with(move || grain.uniform())
+}
+
 /// Returns the constants of the permutation that hashes `inputs` numbers. The first call generates the constants, later calls reuse them.
 ///
 /// # Panics

@@ -53,13 +53,15 @@ fn primes() -> impl Iterator<Item = u128> {
 }
 
 /// Returns the first 32 bits of the fractional parts of the square roots of the first eight primes (FIPS 180-4, section 5.3.3).
-fn initial_state() -> Vec<u32> {
+#[must_use]
+pub fn initial_state() -> Vec<u32> {
     let roots = primes().map(|prime| root(prime << 64, 2));
     roots.take(8).collect()
 }
 
 /// Returns the first 32 bits of the fractional parts of the cube roots of the first 64 primes (FIPS 180-4, section 4.2.2).
-fn round_constants() -> Vec<u32> {
+#[must_use]
+pub fn round_constants() -> Vec<u32> {
     let roots = primes().map(|prime| root(prime << 96, 3));
     roots.take(ROUNDS).collect()
 }

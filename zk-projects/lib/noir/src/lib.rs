@@ -1,0 +1,53 @@
+//! Translates compiled [Noir] programs to R1CS, so that the crate `proof` can prove them with Groth16.
+//!
+//! The compiler writes an *artifact*: a JSON file with the types of the parameters (the ABI), and with the program in the format [ACIR]. An
+//! ACIR program is a list of *opcodes* over variables that are called *witnesses*.
+//!
+//! ```text
+//! artifact --translate--> R1CS                                 Circuit::from_artifact
+//! Prover.toml --Noir's VM--> witnesses --translate--> wires    Circuit::execute
+//! ```
+//!
+//! Both lines use the same translation, so the wires always fit the constraints.
+//!
+//! # What it guarantees
+//!
+//! Values of the public inputs satisfy the R1CS only if they satisfy the ACIR program. The tests compare the R1CS with the validator of
+//! Noir's crate `acvm`. The translation checks the range of each operand itself, because the compiler removes range checks that other
+//! opcodes imply. It refuses each opcode that it cannot translate.
+//!
+//! # Limits
+//!
+//! [`Circuit::execute`] runs the unconstrained functions of the artifact without a limit of time or memory. Noir's VM does not erase its
+//! copies of the inputs. `docs/noir.md` lists the opcodes and their costs.
+//!
+//! The crate is empty without its feature `acvm`. Test it with `cargo test -p noir --features acvm`.
+//!
+//! [Noir]: https://noir-lang.org
+//! [ACIR]: https://docs.rs/acir/1.0.0
+#![cfg(feature = "acvm")]
+
+mod abi;
+mod artifact;
+mod audit;
+mod builder;
+mod circuit;
+mod constraints;
+mod error;
+mod machine;
+mod search;
+mod source;
+#[cfg(test)]
+mod tests;
+mod translate;
+
+pub use abi::Parameter;
+pub use audit::{Audit, Hint, Verdict};
+pub use circuit::{Circuit, Cost, Execution};
+pub use error::NoirError;
+pub use search::{SearchEnd, SecondAnswer};
+
+type Program = acir::circuit::Program<acir::FieldElement>;
+type Function = acir::circuit::Circuit<acir::FieldElement>;
+type Opcode = acir::circuit::Opcode<acir::FieldElement>;
+type Values = acir::native_types::WitnessMap<acir::FieldElement>;

@@ -1,0 +1,226 @@
+//! Searches for a second answer: other results of an unconstrained function that satisfy all constraints, and prove something that an
+//! honest run does not.
+//!
+//! The search replaces one result of a call by a nearby value, and continues the run. If an equation then fails, it tries to repair the
+//! equation with another result of the call, or with an input. The residues of the equation for two values of this witness give a line, and
+//! the zero of the line is the next value to try.
+
+use std::collections::BTreeMap;
+
+use acir::native_types::Witness;
+use acir::{AcirField, FieldElement};
+use ark_bn254::Fr;
+use serde::Serialize;
+
+use crate::Opcode;
+use crate::abi::Role;
+use crate::audit::Hint;
+use crate::circuit::{Circuit, Execution, witnesses};
+use crate::machine::{Change, Machine, Run, Stop};
+use crate::source::Place;
+use crate::translate::hint_witnesses;
+
+/// Maximum work of a search, in the steps of [`Machine`]. It takes a few seconds.
+const STEPS: u64 = 30_000_000;
+/// Maximum number of results of one call that the search changes.
+const MAX_RESULTS: usize = 16;
+
+/// Values that satisfy all constraints, although an honest run with the same inputs fails or returns another value.
+pub struct SecondAnswer {
+    /// The call whose results were replaced.
+    pub hint: Hint,
+    /// The results that were replaced, each as the honest value and the forged value.
+    pub replaced: Vec<(Fr, Fr)>,
+    /// Names of the inputs that differ from the given inputs.
+    pub changed_inputs: Vec<String>,
+    /// The public inputs after an honest run with the inputs of `forged`, or `None` if this run fails.
+    pub honest: Option<Vec<Fr>>,
+    /// The forged values. A proof for them is valid.
+    pub forged: Execution,
+}
+
+/// The way in which a search for a second answer ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum SearchEnd {
+    /// No inputs were given.
+    NotTried,
+    /// The search found a second answer.
+    Found,
+    /// The search tried all its candidates. Other second answers can still exist.
+    NoneFound,
+    /// The search reached its limit of work, or the program asks an oracle.
+    Stopped,
+}
+
+/// Searches the calls in `main`. The hints of the program's author come first, and then those of the compiler.
+pub(crate) fn search(circuit: &Circuit, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
+    let hints = circuit.translation.hints.iter().map(|(place, _)| *place);
+    let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
+    places.sort_by_cached_key(|place| circuit.hint(*place).is_from_compiler());
+    let mut search = Search {
+        circuit,
+        machine: Machine {
+            program: &circuit.artifact.program,
+            steps: STEPS,
+        },
+        given: &honest.run,
+        inputs: witnesses(&circuit.elements, &[Role::Public, Role::Private]),
+        call: 0,
+        results: Vec::new(),
+    };
+    search.inputs.sort_unstable();
+    for place in places {
+        if let Some(answer) = search.forge(place)? {
+            return Ok(answer);
+        }
+    }
+    Err(SearchEnd::NoneFound)
+}
+
+type Outcome = Result<Option<SecondAnswer>, SearchEnd>;
+
+struct Search<'a> {
+    circuit: &'a Circuit,
+    machine: Machine<'a>,
+    given: &'a Run,
+    /// The witnesses of the parameters, sorted.
+    inputs: Vec<Witness>,
+    /// The index of the current call in `main`, and the witnesses of its results.
+    call: usize,
+    results: Vec<Witness>,
+}
+
+/// The end of a run.
+enum End {
+    Solved(Run),
+    /// The equation at this place has this residue.
+    Equation(Place, FieldElement),
+    Failed,
+}
+
+impl Search<'_> {
+    fn forge(&mut self, place: Place) -> Outcome {
+        let Opcode::BrilligCall { outputs, .. } = self.circuit.opcode(place) else {
+            return Ok(None);
+        };
+        self.call = place.opcode;
+        self.results = hint_witnesses(outputs).take(MAX_RESULTS).collect();
+        let (zero, one) = (FieldElement::zero(), FieldElement::one());
+        for witness in self.results.clone() {
+            let old = self.value(witness, &[]);
+            let mut tried = vec![old];
+            for new in [old - one, old + one, -old, zero, one] {
+                if !tried.contains(&new) {
+                    tried.push(new);
+                    if let Some(answer) = self.explore(&[(witness, new)])? {
+                        return Ok(Some(answer));
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Runs the program with the changes, and tries to repair a failed equation: once with a result, and once with an input.
+    fn explore(&mut self, changes: &[Change]) -> Outcome {
+        let (place, residue) = match self.run(changes, true)? {
+            End::Solved(run) => return self.judge(changes, run),
+            End::Equation(place, residue) => (place, residue),
+            End::Failed => return Ok(None),
+        };
+        if changes.iter().any(|(witness, _)| self.is_input(*witness)) {
+            return Ok(None);
+        }
+        let mut candidates = match changes {
+            [(first, _)] => self
+                .results
+                .iter()
+                .copied()
+                .filter(|w| w != first)
+                .collect(),
+            _ => Vec::new(),
+        };
+        if let Opcode::AssertZero(equation) = self.circuit.opcode(place) {
+            let linear = equation.linear_combinations.iter().map(|(_, w)| *w);
+            let factors = equation.mul_terms.iter().flat_map(|(_, a, b)| [*a, *b]);
+            candidates.extend(linear.chain(factors).filter(|w| self.is_input(*w)));
+        }
+        for witness in candidates {
+            let old = self.value(witness, changes);
+            let with = |value| [changes, &[(witness, value)]].concat();
+            // One of the two directions can leave the range of the witness.
+            for step in [FieldElement::one(), -FieldElement::one()] {
+                let new = match self.run(&with(old + step), true)? {
+                    End::Equation(same, moved) if same == place && moved == residue => break,
+                    End::Equation(same, moved) if same == place => {
+                        old - step * residue / (moved - residue)
+                    }
+                    End::Equation(..) | End::Solved(_) => old + step,
+                    End::Failed => continue,
+                };
+                if let Some(answer) = self.explore(&with(new))? {
+                    return Ok(Some(answer));
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Compares a forged run with the honest run for the same inputs. A forged hint that changes no public input is harmless.
+    fn judge(&mut self, changes: &[Change], forged: Run) -> Outcome {
+        let public = witnesses(&self.circuit.elements, &[Role::Public, Role::Returned]);
+        let public = |run: &Run| -> Vec<Fr> {
+            let values = public.iter().filter_map(|witness| run.values.get(witness));
+            values.map(|value| value.into_repr()).collect()
+        };
+        let honest = match self.run(changes, false)? {
+            End::Solved(run) if public(&run) == public(&forged) => return Ok(None),
+            End::Solved(run) => Some(public(&run)),
+            End::Equation(..) | End::Failed => None,
+        };
+        let Ok(forged) = self.circuit.complete(forged) else {
+            return Ok(None);
+        };
+        let (inputs, results): (Vec<Change>, _) =
+            changes.iter().partition(|(w, _)| self.is_input(*w));
+        let name = |(witness, _): &Change| self.circuit.elements[witness.as_usize()].name.clone();
+        let pair =
+            |(witness, new): &Change| (self.value(*witness, &[]).into_repr(), new.into_repr());
+        Ok(Some(SecondAnswer {
+            hint: self.circuit.hint(Place {
+                function: 0,
+                opcode: self.call,
+            }),
+            replaced: results.iter().map(pair).collect(),
+            changed_inputs: inputs.iter().map(name).collect(),
+            honest,
+            forged,
+        }))
+    }
+
+    /// Runs the program with the changed inputs. If `is_forged`, also replaces the results of the current call.
+    fn run(&mut self, changes: &[Change], is_forged: bool) -> Result<End, SearchEnd> {
+        let with_value = |witness: &Witness| (*witness, self.value(*witness, changes));
+        let inputs: BTreeMap<_, _> = self.inputs.iter().map(with_value).collect();
+        let results: Vec<_> = self.results.iter().map(with_value).collect();
+        let forgery = is_forged.then_some((self.call, &results[..]));
+        match self.machine.run(0, inputs.into(), forgery) {
+            Ok(run) => Ok(End::Solved(run)),
+            Err(Stop::Equation(failure, residue)) => Ok(End::Equation(failure.place, residue)),
+            Err(Stop::Failure(_)) => Ok(End::Failed),
+            Err(Stop::Oracle(..) | Stop::OutOfSteps) => Err(SearchEnd::Stopped),
+        }
+    }
+
+    fn value(&self, witness: Witness, changes: &[Change]) -> FieldElement {
+        let changed = changes.iter().find(|(changed, _)| *changed == witness);
+        let value = changed.map(|(_, value)| value);
+        let value = value.or_else(|| self.given.values.get(&witness));
+        value.copied().unwrap_or_default()
+    }
+
+    fn is_input(&self, witness: Witness) -> bool {
+        self.inputs.binary_search(&witness).is_ok()
+    }
+}
