@@ -138,15 +138,17 @@ impl Replica {
             configuration: machine.configuration().clone(),
         });
         let told_registry = Arc::clone(machine.registry());
+        let started_in = start.hard_state.term;
+        let core = Core::new(settings.raft.clone(), start, now.time, seed);
         let replica = Self {
-            started_in: start.hard_state.term,
-            core: Core::new(settings.raft.clone(), start, now.time, seed),
+            started_in,
             requests: Requests::default(),
             reads: Reads::new(boot),
             scripts: ScriptQueue::default(),
             decided: Decided::default(),
             disks: Disks::default(),
-            upkeep: Maintenance::new(applied.index, now.time),
+            upkeep: Maintenance::new(&core, now.time),
+            core,
             settings,
             now,
             clocks: Clocks::default(),
@@ -182,14 +184,11 @@ impl Replica {
             Event::Tick => self.drive(Input::Tick)?,
             Event::Peer(from, message) => self.peer(from, message)?,
             Event::Snapshot(envelope, staged) => self.receive_snapshot(envelope, staged)?,
-            Event::Write(requests) if self.stopping.is_some() => {
+            Event::Write(requests) | Event::Read(requests) if self.stopping.is_some() => {
                 self.turn_away(requests.into_iter().map(|(client, _)| client));
             }
             Event::Write(requests) => self.propose_requests(requests)?,
-            Event::Read(client, _) if self.stopping.is_some() => {
-                self.turn_away([client].into_iter());
-            }
-            Event::Read(client, request) => self.queue_read(client, request),
+            Event::Read(requests) => self.queue_reads(requests),
             Event::Decided(decided) => self.take_decided(decided)?,
             Event::Executed(result) => self.finish_scripts(result)?,
             Event::Lead(client) => self.confirm_leadership(client),
