@@ -1,24 +1,33 @@
 // SPDX-License-Identifier: MIT OR Apache-2.0
 pragma solidity 0.8.37;
 
-import {IVerifier3} from "./IVerifier.sol";
+import {IVerifier, requireVerifier} from "./IVerifier.sol";
 import {MerkleTree} from "./MerkleTree.sol";
 
 /// @title A pool of equal deposits in ether, from which one can withdraw without showing which deposit was one's own
 /// @dev Public inputs of the statement: root, nullifierHash, context. The contract computes the context itself from the chain, its
 ///      own address and the call, so that nobody who sees a proof can change where the money goes or use it elsewhere.
 contract Mixer is MerkleTree {
+    /// A deposit must be exactly the denomination.
     error WrongValue(uint256 expected);
+    /// This commitment was already deposited.
     error CommitmentTaken();
+    /// The contract's tree never had the root of this proof.
     error UnknownRoot();
+    /// The note was already withdrawn.
     error AlreadySpent();
+    /// The fee is larger than the withdrawn amount.
     error FeeTooHigh();
+    /// The account refused the payment, or needed too much gas. The note is not spent.
     error PaymentFailed(address to);
 
     event Deposited(uint256 indexed commitment, uint256 index, uint256 root);
     event Withdrawn(uint256 indexed nullifierHash, address recipient, address relayer, uint256 fee);
 
-    IVerifier3 public immutable verifier;
+    /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
+    uint256 private constant PAYMENT_GAS = 100_000;
+
+    IVerifier public immutable verifier;
     /// What every deposit is, in wei.
     uint256 public immutable denomination;
 
@@ -26,7 +35,8 @@ contract Mixer is MerkleTree {
     mapping(uint256 commitment => bool) public isDeposited;
     mapping(uint256 nullifierHash => bool) public isSpent;
 
-    constructor(IVerifier3 verifier_, uint256 denomination_) {
+    constructor(IVerifier verifier_, uint256 denomination_) {
+        requireVerifier(verifier_, 3);
         verifier = verifier_;
         denomination = denomination_;
     }
@@ -40,7 +50,7 @@ contract Mixer is MerkleTree {
     }
 
     function withdraw(
-        uint256[8] calldata proof,
+        bytes calldata proof,
         uint256 root,
         uint256 nullifierHash,
         address recipient,
@@ -53,7 +63,11 @@ contract Mixer is MerkleTree {
         isSpent[nullifierHash] = true;
         emit Withdrawn(nullifierHash, recipient, relayer, fee);
         // Refuses a nullifier that is not below r: it would be another key of the same note.
-        verifier.verify(proof, root, nullifierHash, contextOf(recipient, relayer, fee));
+        uint256[] memory inputs = new uint256[](3);
+        inputs[0] = root;
+        inputs[1] = nullifierHash;
+        inputs[2] = contextOf(recipient, relayer, fee);
+        verifier.verify(proof, inputs);
         pay(recipient, denomination - fee);
         pay(relayer, fee);
     }
@@ -65,7 +79,7 @@ contract Mixer is MerkleTree {
 
     function pay(address to, uint256 amount) private {
         if (amount == 0) return;
-        (bool success,) = to.call{value: amount}("");
+        (bool success,) = to.call{value: amount, gas: PAYMENT_GAS}("");
         if (!success) revert PaymentFailed(to);
     }
 }

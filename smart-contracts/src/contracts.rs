@@ -3,7 +3,9 @@
 //! `cargo xtask sol` rebuilds them from `contracts/`; a test without Node compares the hashes of sources and outputs with
 //! `out/manifest.json`.
 
-use alloy_primitives::hex;
+use std::collections::BTreeMap;
+
+use alloy_primitives::{U256, hex, keccak256};
 use serde::Deserialize;
 
 /// A contract compiled by solc.
@@ -15,23 +17,51 @@ pub struct Artifact {
 #[derive(Deserialize)]
 struct Compiled {
     creation: String,
+    /// The signature of each error, with its documentation.
+    errors: BTreeMap<String, String>,
 }
 
 impl Artifact {
-    const fn new(json: &'static str) -> Self {
+    /// Wraps the content of a file that `compile.mjs` wrote. The other methods panic if `json` has another format.
+    #[must_use]
+    pub const fn new(json: &'static str) -> Self {
         Self { json }
+    }
+
+    fn compiled(&self) -> Compiled {
+        serde_json::from_str(self.json).expect("solc's output is checked in")
     }
 
     /// Returns the code that creates the contract, without the constructor's arguments.
     ///
     /// # Panics
     ///
-    /// Never: the outputs are part of this crate, and a test reads each.
+    /// If the JSON is not from `compile.mjs`. A test reads each contract of this crate.
     #[must_use]
     pub fn creation_code(&self) -> Vec<u8> {
-        let compiled: Compiled =
-            serde_json::from_str(self.json).expect("solc's output is checked in");
-        hex::decode(compiled.creation).expect("solc writes hexadecimal digits")
+        hex::decode(self.compiled().creation).expect("solc writes hexadecimal digits")
+    }
+}
+
+/// Describes the data of a revert: the error's name, its arguments and its documentation, such as `TreeFull: The tree is full.` Returns the
+/// data as hexadecimal digits if neither the contracts in `own` nor those of this crate declare the error.
+#[must_use]
+pub fn describe_revert(data: &[u8], own: &[Artifact]) -> String {
+    let artifacts = own.iter().chain(ALL.iter().map(|(_, artifact)| artifact));
+    let mut errors = artifacts.flat_map(|artifact| artifact.compiled().errors);
+    let found = errors.find(|(signature, _)| data.starts_with(&keccak256(signature)[..4]));
+    let Some((signature, meaning)) = found else {
+        return format!("unknown error 0x{}", hex::encode(data));
+    };
+    let mut text = signature.split('(').next().unwrap_or_default().to_owned();
+    let words = data[4..].chunks(32).map(U256::from_be_slice);
+    let arguments: Vec<_> = words.map(|word| format!("{word:#x}")).collect();
+    if !arguments.is_empty() {
+        text = format!("{text}({})", arguments.join(", "));
+    }
+    match meaning.is_empty() {
+        true => text,
+        false => format!("{text}: {meaning}"),
     }
 }
 
@@ -51,6 +81,7 @@ artifacts! {
     SHIELDED_TOKEN = "ShieldedToken": "A pool for private transfers of a token.";
     REGISTRY = "Registry": "A registry of users, who log in with proofs.";
     MEMBERSHIP = "Membership": "A group whose members send signals with proofs.";
+    BOUNTY = "Bounty": "Rewards for secrets: the contract of new projects.";
     VERIFIER_1 = "Verifier1": "The template of a verifier with one public input.";
     VERIFIER_2 = "Verifier2": "The template of a verifier with two public inputs.";
     VERIFIER_3 = "Verifier3": "The template of a verifier with three public inputs.";

@@ -1,12 +1,12 @@
 //! The arguments of the command line.
 
-pub(crate) mod apps;
 pub(crate) mod ceremony;
 pub(crate) mod keys;
 
 use std::path::PathBuf;
 
-use clap::{Parser, Subcommand};
+use clap::{Parser, Subcommand, ValueEnum};
+use proof::solidity;
 
 const EXAMPLES: &str = "\
 Examples:
@@ -20,7 +20,7 @@ Examples:
   zk-prove groth16 prove --wasm my_js/my.wasm --input my.json --keys my-keys
   zk-prove inspect circuit.zkey
 
-Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.
+Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect but a later step failed.
 Secrets are read from files that only their owner may open, from prompts, or from the environment, never from arguments.";
 
 /// Proves and verifies statements in zero knowledge (Groth16 over BN254, with snarkjs' files).
@@ -61,17 +61,7 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Export(Export),
     /// Search a circuit for underconstrained signals, which let a prover cheat
-    Audit {
-        /// Name of the statement, as in `zk-prove list`; or use --r1cs
-        #[arg(required_unless_present = "r1cs")]
-        app: Option<String>,
-        /// Constraints of any circuit, a .r1cs file
-        #[arg(long, value_name = "FILE", conflicts_with = "app")]
-        r1cs: Option<PathBuf>,
-        /// Valid witness; the audit also searches for other witnesses near it
-        #[arg(long, value_name = "FILE", requires = "r1cs")]
-        wtns: Option<PathBuf>,
-    },
+    Audit(crate::commands::audit::Audit),
     /// Show the content of a file: .r1cs, .wtns, .zkey, .ptau, proof, public inputs or verification key
     Inspect {
         /// File to read
@@ -91,29 +81,28 @@ pub(crate) enum Command {
         /// Name of one application, as in `zk-prove list`. Default: all
         app: Option<String>,
     },
-    /// Mixer: deposit, and withdraw without showing which deposit was yours
-    #[command(subcommand)]
-    Mixer(apps::Mixer),
-    /// Password verifier: log in without sending the password
-    #[command(subcommand)]
-    Password(apps::Password),
-    /// Membership: send a message as a member of a group, without showing which member
-    #[command(subcommand)]
-    Merkle(apps::Merkle),
-    /// Shielded token: transfers with hidden amounts and owners
-    #[command(subcommand)]
-    Token(apps::Token),
+    /// Create a Rust project for a statement of your own: circuit, tests with attacks, contract and commands
+    #[command(after_help = crate::commands::new::EXAMPLES)]
+    New(crate::commands::new::Arguments),
+    #[command(flatten)]
+    Application(crate::applications::ApplicationCommand),
 }
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Export {
     /// Print the verifier contract of a key, in Solidity
+    #[command(after_help = "Examples:
+  zk-prove export solidity keys > Verifier.sol
+  zk-prove export solidity my.zkey --abi snarkjs > Verifier.sol")]
     Solidity {
-        /// A .zkey, or a verification_key.json
+        /// Directory that `setup` wrote, a .zkey, or a verification_key.json
         key: PathBuf,
-        /// Name of the contract
-        #[arg(long, default_value = "Verifier")]
-        contract: String,
+        /// Name of the contract. Default: Verifier, or Groth16Verifier with `--abi snarkjs`
+        #[arg(long)]
+        contract: Option<String>,
+        /// Interface of the contract
+        #[arg(long, value_enum, default_value_t)]
+        abi: Abi,
         /// Statement whose public inputs name the contract's arguments. Default names: input0, input1, ...
         #[arg(long, value_name = "NAME", alias = "app")]
         statement: Option<String>,
@@ -127,6 +116,9 @@ pub(crate) enum Export {
         proof: PathBuf,
         /// Public inputs, such as public.json
         public: PathBuf,
+        /// Interface of the contract
+        #[arg(long, value_enum, default_value_t)]
+        abi: Abi,
     },
     /// Write the constraints of a statement as a .r1cs file
     R1cs {
@@ -141,6 +133,24 @@ pub(crate) enum Export {
         /// Proving key, a .zkey file
         zkey: PathBuf,
     },
+}
+
+#[derive(Debug, Clone, Copy, Default, ValueEnum)]
+pub(crate) enum Abi {
+    /// `verify(proof, inputs...)`, which reverts unless the proof is valid
+    #[default]
+    Reverting,
+    /// `verifyProof(a, b, c, inputs) returns (bool)`, as in the contracts of snarkjs
+    Snarkjs,
+}
+
+impl From<Abi> for solidity::Abi {
+    fn from(abi: Abi) -> Self {
+        match abi {
+            Abi::Reverting => Self::Reverting,
+            Abi::Snarkjs => Self::Snarkjs,
+        }
+    }
 }
 
 #[derive(Debug, Subcommand)]
@@ -159,7 +169,7 @@ pub(crate) enum Groth16 {
     Prove(keys::CircomProve),
     /// Verify a proof; exit code 1 if it is invalid
     Verify {
-        /// Verification key, a JSON file
+        /// Verification key: a JSON file, a .zkey, or the directory that `setup` wrote
         vkey: PathBuf,
         /// Public inputs, such as public.json
         public: PathBuf,

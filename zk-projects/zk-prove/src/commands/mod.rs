@@ -1,23 +1,24 @@
 //! Runs the commands.
 
-mod applications;
-mod audit;
+pub(crate) mod audit;
 mod ceremony;
 mod circuit;
 mod export;
 mod files;
 mod inspect;
+pub(crate) mod new;
 mod statement;
 
 use std::path::{Path, PathBuf};
 
+use devnet::milliseconds;
 use program::CheckedKeyCache;
 use proof::files::json;
 use proof::verify::Proof;
 
-use crate::apps::milliseconds;
 use crate::args::{Arguments, Command};
 use crate::error::CliError;
+use crate::formats::{read_proof, read_public};
 use crate::output::Output;
 use crate::paths;
 
@@ -50,18 +51,14 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Prove(arguments) => circuit::prove(&arguments, output),
         Command::Verify(arguments) => circuit::verify(&arguments, output),
         Command::Export(what) => export::run(what, output),
-        Command::Audit { app, r1cs, wtns } => {
-            audit::run(app.as_deref(), r1cs.as_deref(), wtns.as_deref(), output)
-        }
+        Command::Audit(arguments) => audit::run(&arguments, output),
         Command::Inspect { file } => inspect::run(&file, output),
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => files::run(command, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
-        Command::Mixer(command) => applications::mixer(command, output),
-        Command::Password(command) => applications::password(&command, output),
-        Command::Merkle(command) => applications::merkle(command, output),
-        Command::Token(command) => applications::token(command, output),
+        Command::New(arguments) => new::run(&arguments, output),
+        Command::Application(command) => command.run(remembered(), output),
     }
 }
 
@@ -85,14 +82,6 @@ fn write_proof(out: &Path, proof: &Proof, public: &[ark_bn254::Fr]) -> Result<Wr
     let text = json::write_public(public);
     paths::write(&written.public, text.as_bytes())?;
     Ok(written)
-}
-
-fn read_proof(path: &Path) -> Result<Proof, CliError> {
-    json::read_proof(&paths::read(path)?).map_err(CliError::file(path))
-}
-
-fn read_public(path: &Path) -> Result<Vec<ark_bn254::Fr>, CliError> {
-    json::read_public(&paths::read(path)?).map_err(CliError::file(path))
 }
 
 /// Returns the cache of checked keys in the user's cache directory. Without such a directory, returns a disabled cache.
