@@ -2,6 +2,7 @@
 
 pub(crate) mod ceremony;
 pub(crate) mod keys;
+pub(crate) mod noir;
 
 use std::path::PathBuf;
 
@@ -76,6 +77,9 @@ pub(crate) enum Command {
     /// Prove and verify with the files of any circuit
     #[command(subcommand)]
     Groth16(Groth16),
+    /// Prove programs in the language Noir
+    #[command(subcommand, after_help = noir::EXAMPLES)]
+    Noir(noir::Noir),
     /// Run the applications on a temporary local EVM and print times and gas
     Demo {
         /// Name of one application, as in `zk-prove list`. Default: all

@@ -79,6 +79,11 @@ pub(crate) enum CliError {
     Verify(#[from] VerifyError),
     #[error("the beacon's value is not an even number of hexadecimal digits")]
     BeaconValue,
+    #[cfg(not(feature = "noir"))]
+    #[error(
+        "this zk-prove was built without Noir: build it with `cargo build --release --bin zk-prove --features noir`"
+    )]
+    WithoutNoir,
     #[error("cannot write to standard output: {0}")]
     Output(io::Error),
 }

@@ -4,6 +4,8 @@
 
 #[path = "cli/circom.rs"]
 mod circom;
+#[path = "cli/noir.rs"]
+mod noir;
 #[path = "cli/walkthroughs.rs"]
 mod walkthroughs;
 

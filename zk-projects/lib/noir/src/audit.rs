@@ -11,7 +11,7 @@ use serde::Serialize;
 use crate::Opcode;
 use crate::abi::Role;
 use crate::artifact::Artifact;
-use crate::circuit::{Circuit, Execution, witnesses};
+use crate::noir_program::{Execution, NoirProgram, witnesses};
 use crate::search::{SearchEnd, SecondAnswer, search};
 use crate::source::Place;
 use crate::translate::translate;
@@ -61,7 +61,7 @@ pub struct Audit {
     pub second_answer: Option<SecondAnswer>,
 }
 
-impl Circuit {
+impl NoirProgram {
     /// Audits the program. With an execution, also searches for a second answer near it.
     ///
     /// # Panics

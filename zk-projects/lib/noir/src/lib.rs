@@ -1,11 +1,11 @@
-//! Translates compiled [Noir] programs to R1CS, so that the crate `proof` can prove them with Groth16.
+//! Translates compiled [Noir] programs to R1CS, so that the crate `program` can create Groth16 keys and proofs for them.
 //!
 //! The compiler writes an *artifact*: a JSON file with the types of the parameters (the ABI), and with the program in the format [ACIR]. An
 //! ACIR program is a list of *opcodes* over variables that are called *witnesses*.
 //!
 //! ```text
-//! artifact --translate--> R1CS                                 Circuit::from_artifact
-//! Prover.toml --Noir's VM--> witnesses --translate--> wires    Circuit::execute
+//! artifact --translate--> R1CS                                 NoirProgram::from_artifact
+//! Prover.toml --Noir's VM--> witnesses --translate--> wires    NoirProgram::execute
 //! ```
 //!
 //! Both lines use the same translation, so the wires always fit the constraints.
@@ -18,7 +18,7 @@
 //!
 //! # Limits
 //!
-//! [`Circuit::execute`] runs the unconstrained functions of the artifact without a limit of time or memory. Noir's VM does not erase its
+//! [`NoirProgram::execute`] runs the unconstrained functions of the artifact without a limit of time or memory. Noir's VM does not erase its
 //! copies of the inputs. `docs/noir.md` lists the opcodes and their costs.
 //!
 //! The crate is empty without its feature `acvm`. Test it with `cargo test -p noir --features acvm`.
@@ -31,10 +31,10 @@ mod abi;
 mod artifact;
 mod audit;
 mod builder;
-mod circuit;
 mod constraints;
 mod error;
 mod machine;
+mod noir_program;
 mod search;
 mod source;
 #[cfg(test)]
@@ -43,9 +43,18 @@ mod translate;
 
 pub use abi::Parameter;
 pub use audit::{Audit, Hint, Verdict};
-pub use circuit::{Circuit, Cost, Execution};
 pub use error::NoirError;
+pub use noir_program::{Cost, Execution, NoirProgram};
 pub use search::{SearchEnd, SecondAnswer};
+
+/// A compiled program for demos and comparisons. Its source is `samples/membership.nr`.
+pub mod samples {
+    /// The artifact of the statement `merkle-proof`, written in Noir. Its parameters are `root`, `nullifier`, `scope` and `signal`, which
+    /// are public, and `secret`, `position` and `path`.
+    pub const MEMBERSHIP: &[u8] = include_bytes!("../samples/membership.json");
+    /// Valid inputs of [`MEMBERSHIP`], in TOML.
+    pub const MEMBERSHIP_INPUTS: &[u8] = include_bytes!("../samples/membership.toml");
+}
 
 type Program = acir::circuit::Program<acir::FieldElement>;
 type Function = acir::circuit::Circuit<acir::FieldElement>;

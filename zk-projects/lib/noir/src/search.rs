@@ -15,8 +15,8 @@ use serde::Serialize;
 use crate::Opcode;
 use crate::abi::Role;
 use crate::audit::Hint;
-use crate::circuit::{Circuit, Execution, witnesses};
 use crate::machine::{Change, Machine, Run, Stop};
+use crate::noir_program::{Execution, NoirProgram, witnesses};
 use crate::source::Place;
 use crate::translate::hint_witnesses;
 
@@ -54,18 +54,18 @@ pub enum SearchEnd {
 }
 
 /// Searches the calls in `main`. The hints of the program's author come first, and then those of the compiler.
-pub(crate) fn search(circuit: &Circuit, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
-    let hints = circuit.translation.hints.iter().map(|(place, _)| *place);
+pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
+    let hints = noir.hints.iter().copied();
     let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
-    places.sort_by_cached_key(|place| circuit.hint(*place).is_from_compiler());
+    places.sort_by_cached_key(|place| noir.hint(*place).is_from_compiler());
     let mut search = Search {
-        circuit,
+        noir,
         machine: Machine {
-            program: &circuit.artifact.program,
+            program: &noir.artifact.program,
             steps: STEPS,
         },
         given: &honest.run,
-        inputs: witnesses(&circuit.elements, &[Role::Public, Role::Private]),
+        inputs: witnesses(&noir.elements, &[Role::Public, Role::Private]),
         call: 0,
         results: Vec::new(),
     };
@@ -81,7 +81,7 @@ pub(crate) fn search(circuit: &Circuit, honest: &Execution) -> Result<SecondAnsw
 type Outcome = Result<Option<SecondAnswer>, SearchEnd>;
 
 struct Search<'a> {
-    circuit: &'a Circuit,
+    noir: &'a NoirProgram,
     machine: Machine<'a>,
     given: &'a Run,
     /// The witnesses of the parameters, sorted.
@@ -101,7 +101,7 @@ enum End {
 
 impl Search<'_> {
     fn forge(&mut self, place: Place) -> Outcome {
-        let Opcode::BrilligCall { outputs, .. } = self.circuit.opcode(place) else {
+        let Opcode::BrilligCall { outputs, .. } = self.noir.opcode(place) else {
             return Ok(None);
         };
         self.call = place.opcode;
@@ -141,7 +141,7 @@ impl Search<'_> {
                 .collect(),
             _ => Vec::new(),
         };
-        if let Opcode::AssertZero(equation) = self.circuit.opcode(place) {
+        if let Opcode::AssertZero(equation) = self.noir.opcode(place) {
             let linear = equation.linear_combinations.iter().map(|(_, w)| *w);
             let factors = equation.mul_terms.iter().flat_map(|(_, a, b)| [*a, *b]);
             candidates.extend(linear.chain(factors).filter(|w| self.is_input(*w)));
@@ -169,7 +169,7 @@ impl Search<'_> {
 
     /// Compares a forged run with the honest run for the same inputs. A forged hint that changes no public input is harmless.
     fn judge(&mut self, changes: &[Change], forged: Run) -> Outcome {
-        let public = witnesses(&self.circuit.elements, &[Role::Public, Role::Returned]);
+        let public = witnesses(&self.noir.elements, &[Role::Public, Role::Returned]);
         let public = |run: &Run| -> Vec<Fr> {
             let values = public.iter().filter_map(|witness| run.values.get(witness));
             values.map(|value| value.into_repr()).collect()
@@ -179,16 +179,16 @@ impl Search<'_> {
             End::Solved(run) => Some(public(&run)),
             End::Equation(..) | End::Failed => None,
         };
-        let Ok(forged) = self.circuit.complete(forged) else {
+        let Ok(forged) = self.noir.complete(forged) else {
             return Ok(None);
         };
         let (inputs, results): (Vec<Change>, _) =
             changes.iter().partition(|(w, _)| self.is_input(*w));
-        let name = |(witness, _): &Change| self.circuit.elements[witness.as_usize()].name.clone();
+        let name = |(witness, _): &Change| self.noir.elements[witness.as_usize()].name.clone();
         let pair =
             |(witness, new): &Change| (self.value(*witness, &[]).into_repr(), new.into_repr());
         Ok(Some(SecondAnswer {
-            hint: self.circuit.hint(Place {
+            hint: self.noir.hint(Place {
                 function: 0,
                 opcode: self.call,
             }),

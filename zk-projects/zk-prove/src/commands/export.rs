@@ -6,6 +6,7 @@ use program::KeyDirectory;
 use proof::digest::Digest;
 use proof::files::{json, r1cs};
 use proof::key::Origin;
+use proof::r1cs::R1cs;
 use proof::{setup, solidity};
 
 use super::{Outcome, read_proof, read_public};
@@ -41,17 +42,7 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
             output::text(&alloy_primitives::hex::encode_prefixed(data))
         }
         Export::R1cs { app, out } => {
-            let (circuit, _) = statements::find(&app)?.sampled()?;
-            paths::refuse_existing(&out)?;
-            paths::write_with(&out, |file| {
-                r1cs::write(&circuit, &r1cs::Labels::identity(&circuit), file)
-                    .map_err(CliError::io("write", &out))
-            })?;
-            output.print(&Constraints {
-                file: out.display().to_string(),
-                constraints: circuit.constraints(),
-                wires: circuit.wires,
-            })
+            write_r1cs(&statements::find(&app)?.sampled()?.0, &out, output)
         }
         Export::VerificationKey { zkey } => output::text(&json::write_verifying_key(
             &formats::read_verifying_key(&zkey)?.0,
@@ -106,11 +97,30 @@ fn verifier_source(
     }
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     let source = solidity::export_as(abi.into(), &key, origin, contract, &names)?;
-    Ok(match origin {
+    Ok(with_warning(origin, source))
+}
+
+/// Puts a warning before the source of a verifier contract if its key is insecure.
+pub(super) fn with_warning(origin: Origin, source: String) -> String {
+    match origin {
         Origin::Insecure => format!(
             "// WARNING: the key of this contract is insecure. Its creator can forge proofs.\n{source}"
         ),
         Origin::Ceremony | Origin::Unknown => source,
+    }
+}
+
+/// Writes constraints into a new .r1cs file.
+pub(super) fn write_r1cs(circuit: &R1cs, out: &Path, output: Output) -> Result<Outcome, CliError> {
+    paths::refuse_existing(out)?;
+    paths::write_with(out, |file| {
+        r1cs::write(circuit, &r1cs::Labels::identity(circuit), file)
+            .map_err(CliError::io("write", out))
+    })?;
+    output.print(&Constraints {
+        file: out.display().to_string(),
+        constraints: circuit.constraints(),
+        wires: circuit.wires,
     })
 }
 

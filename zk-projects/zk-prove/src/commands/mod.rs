@@ -7,6 +7,8 @@ mod export;
 mod files;
 mod inspect;
 pub(crate) mod new;
+#[cfg(feature = "noir")]
+mod noir;
 mod statement;
 
 use std::path::{Path, PathBuf};
@@ -56,6 +58,10 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Ptau(command) => ceremony::ptau(command, output),
         Command::Zkey(command) => ceremony::zkey(command, output),
         Command::Groth16(command) => files::run(command, output),
+        #[cfg(feature = "noir")]
+        Command::Noir(command) => noir::run(command, output),
+        #[cfg(not(feature = "noir"))]
+        Command::Noir(_) => Err(CliError::WithoutNoir),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
         Command::New(arguments) => new::run(&arguments, output),
         Command::Application(command) => command.run(remembered(), output),

@@ -4,8 +4,9 @@ use std::fmt;
 use std::path::Path;
 use std::time::Instant;
 
+use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::{Circuit, KeyDirectory, Program};
+use program::{Circuit, KeyDirectory, ManifestInput, Program};
 use proof::key::{Origin, ProvingKey};
 use proof::r1cs::R1cs;
 use proof::setup;
@@ -139,11 +140,21 @@ struct ProveReport {
     statement: String,
     #[serde(flatten)]
     written: Written,
+    public_inputs: Vec<NamedValue>,
     key: Origin,
     loading_ms: f64,
     witness_ms: f64,
     proving_ms: f64,
 }
+
+#[derive(Serialize)]
+struct NamedValue {
+    name: String,
+    value: String,
+}
+
+/// Maximum number of public inputs in the text of a [`ProveReport`].
+const SHOWN_INPUTS: usize = 10;
 
 impl fmt::Display for ProveReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -153,6 +164,11 @@ impl fmt::Display for ProveReport {
             "{}: proved and verified: {proof}, {public}",
             self.statement
         )?;
+        if self.public_inputs.len() <= SHOWN_INPUTS {
+            for NamedValue { name, value } in &self.public_inputs {
+                writeln!(out, "  {name} = {value}")?;
+            }
+        }
         let (loading, witness, proving) = (self.loading_ms, self.witness_ms, self.proving_ms);
         writeln!(
             out,
@@ -192,7 +208,13 @@ pub(super) fn prove(
     let spinner = Bar::spinner("computing the witness and the proof");
     let proved = KeyDirectory::new(keys).prove(program, input, &remembered())?;
     drop(spinner);
+    let named = |(input, value): (ManifestInput, &Fr)| NamedValue {
+        name: input.name,
+        value: value.to_string(),
+    };
+    let inputs = proved.manifest.public_inputs.into_iter();
     output.print(&ProveReport {
+        public_inputs: inputs.zip(&proved.public).map(named).collect(),
         written: write_proof(out, &proved.proof, &proved.public)?,
         statement: proved.manifest.statement,
         key: proved.manifest.origin,

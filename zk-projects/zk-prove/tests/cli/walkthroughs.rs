@@ -6,8 +6,20 @@ use std::process::Command;
 
 use tempfile::TempDir;
 
-/// Beginnings of lines that are not run: the program is already built, circom may be missing, and the demo has its own test.
-const SKIPPED: [&str; 4] = ["cargo build ", "export PATH=", "circom ", "zk-prove demo"];
+/// Beginnings of lines that are not run: the program is already built, circom and npm may be missing, and the demo has its own test.
+const SKIPPED: [&str; 5] = [
+    "cargo build ",
+    "export PATH=",
+    "circom ",
+    "npm ",
+    "zk-prove demo",
+];
+
+/// The line that compiles a Noir program, and its replacement, which copies the same program from the samples.
+const COMPILE_NOIR: [&str; 2] = [
+    r#"node "$SOURCES/zk-projects/lib/noir/compile.cjs""#,
+    r#"samples="$SOURCES/zk-projects/lib/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
+];
 
 /// Runs all `sh` blocks of a page as one script. A command must fail if its comment begins with `refused`; all others must succeed.
 fn run_page(page: &str) {
@@ -19,7 +31,7 @@ fn run_page(page: &str) {
     let script: Vec<_> = lines
         .map(|line| match line.split_once("# refused") {
             Some((command, _)) => format!("status=0; {command} || status=$?; [ $status = 1 ]"),
-            None => line.to_owned(),
+            None => line.replace(COMPILE_NOIR[0], COMPILE_NOIR[1]),
         })
         .collect();
     assert!(script.len() > 10, "the page has too few commands");
@@ -54,4 +66,10 @@ fn walkthrough_of_the_toolkit_works() {
 #[test]
 fn walkthrough_of_a_ceremony_works() {
     run_page("docs/zk-setup.md");
+}
+
+#[cfg(feature = "noir")]
+#[test]
+fn walkthrough_of_noir_works() {
+    run_page("docs/noir.md");
 }

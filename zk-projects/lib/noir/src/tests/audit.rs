@@ -4,12 +4,12 @@ use super::*;
 use crate::{SearchEnd, SecondAnswer, Verdict};
 
 fn second_answer(name: &str) -> SecondAnswer {
-    let (circuit, execution) = sample(name);
-    let audit = circuit.audit(Some(&execution));
+    let (noir, execution) = sample(name);
+    let audit = noir.audit(Some(&execution));
     assert_eq!(audit.verdict, Verdict::Underconstrained, "{name}");
     let answer = audit.second_answer.unwrap();
     assert_eq!(
-        circuit.r1cs().first_unsatisfied(answer.forged.wires()),
+        noir.circuit().r1cs.first_unsatisfied(answer.forged.wires()),
         None
     );
     answer
@@ -62,8 +62,8 @@ fn wrong_programs_are_not_called_determined() {
 fn correct_programs_have_no_second_answer() {
     let names = "age transfer lookup echo folded guarded pedersen root tree";
     for name in names.split(' ') {
-        let (circuit, execution) = sample(name);
-        let audit = circuit.audit(Some(&execution));
+        let (noir, execution) = sample(name);
+        let audit = noir.audit(Some(&execution));
         assert_ne!(audit.verdict, Verdict::Underconstrained, "{name}");
         assert_eq!(audit.search, SearchEnd::NoneFound, "{name}");
     }

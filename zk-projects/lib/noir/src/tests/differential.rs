@@ -42,8 +42,8 @@ fn samples_refuse_the_same_witnesses_as_acvm() {
         ("letters", 4),
     ];
     for (name, count) in samples {
-        let (circuit, execution) = sample(name);
-        let program = &circuit.artifact.program;
+        let (noir, execution) = sample(name);
+        let program = &noir.artifact.program;
         let public = Vec::from_iter(program.functions[0].public_inputs().0);
         let honest = Vec::from_iter(execution.run.values.clone());
         let mut refused = 0;
@@ -56,7 +56,7 @@ fn samples_refuse_the_same_witnesses_as_acvm() {
                 let (is_accepted, translation) = compare(program, &public, values);
                 refused += usize::from(!is_accepted);
                 // The constraints must not depend on the values.
-                assert!(translation.r1cs == *circuit.r1cs(), "{name}");
+                assert!(translation.r1cs == noir.circuit().r1cs, "{name}");
             }
         }
         assert!(refused > 0, "{name}");

@@ -14,10 +14,10 @@ use serde_json::{Value, json};
 use super::*;
 use crate::abi::Type;
 
-fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<Circuit, NoirError> {
+fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, NoirError> {
     let mut artifact = serde_json::from_slice(&file(&format!("{name}.json"))).unwrap();
     edit(&mut artifact);
-    Circuit::from_artifact(artifact.to_string().as_bytes())
+    NoirProgram::from_artifact("sample", artifact.to_string().as_bytes())
 }
 
 #[test]
@@ -39,7 +39,7 @@ fn other_compilers_are_refused_by_version() {
         "{}",
         r#"{"noir_version": "1.0.0", "functions": []}"#,
     ] {
-        let result = Circuit::from_artifact(text.as_bytes());
+        let result = NoirProgram::from_artifact("sample", text.as_bytes());
         assert!(matches!(result, Err(NoirError::NotAnArtifact(_))), "{text}");
     }
 }
@@ -116,11 +116,11 @@ fn damaged_bytecode_does_not_panic() {
                 .unwrap();
             artifact["bytecode"] = json!(STANDARD.encode(damaged(&gzip, &mut random)));
         });
-        if let Ok(circuit) = result {
+        if let Ok(noir) = result {
             loaded += 1;
-            let execution = circuit.execute(&file(&format!("{name}.toml")));
+            let execution = noir.execute(&file(&format!("{name}.toml")));
             if name != "lookup" {
-                let _ = circuit.audit(execution.ok().as_ref());
+                let _ = noir.audit(execution.ok().as_ref());
             }
         }
     }
@@ -202,7 +202,7 @@ fn numbers_must_fit_their_type() {
 
 #[test]
 fn input_errors_name_the_key_but_not_the_value() {
-    let circuit = load("transfer");
+    let noir = load("transfer");
     let inputs = String::from_utf8(file("transfer.toml")).unwrap();
     let cases = [
         (
@@ -230,7 +230,7 @@ fn input_errors_name_the_key_but_not_the_value() {
         ),
     ];
     for (old, new, expected) in cases {
-        let error = circuit
+        let error = noir
             .execute(inputs.replace(old, new).as_bytes())
             .err()
             .unwrap()
@@ -241,24 +241,24 @@ fn input_errors_name_the_key_but_not_the_value() {
         );
     }
     let with_result = format!("return = {{ left = 3997, fee = 3 }}\n{inputs}");
-    assert!(circuit.execute(with_result.as_bytes()).is_ok());
+    assert!(noir.execute(with_result.as_bytes()).is_ok());
 }
 
 #[test]
 fn witness_files_of_noir_js_are_read() {
-    let execution = load("oracle").read_witness(&file("oracle.gz")).unwrap();
+    let execution = load("oracle").execute(&file("oracle.gz")).unwrap();
     assert_eq!(execution.public(), [Fr::from(91)]);
     // This file has three entries, and `main` is the last.
-    let (circuit, own) = sample("folded");
+    let (noir, own) = sample("folded");
     assert_eq!(
-        circuit.read_witness(&file("folded.gz")).unwrap().wires(),
+        noir.execute(&file("folded.gz")).unwrap().wires(),
         own.wires()
     );
 }
 
 #[test]
 fn wrong_witness_files_are_refused() {
-    let circuit = load("folded");
+    let noir = load("folded");
     let mut stack = WitnessStack::<FieldElement>::deserialize(&file("folded.gz")).unwrap();
     let [main, second, first] = [0; 3].map(|_| stack.pop().unwrap());
     let mut empty = main.clone();
@@ -281,16 +281,16 @@ fn wrong_witness_files_are_refused() {
     });
     for bytes in files
         .into_iter()
-        .chain([file("oracle.gz"), file("folded.toml"), Vec::new()])
+        .chain([file("oracle.gz"), file("folded.gz")[..40].to_vec()])
     {
         assert!(matches!(
-            circuit.read_witness(&bytes),
+            noir.execute(&bytes),
             Err(NoirError::WitnessFile(_))
         ));
     }
     let mut random = ChaCha8Rng::seed_from_u64(5);
     for _ in 0..300 {
-        if let Ok(execution) = circuit.read_witness(&damaged(&file("folded.gz"), &mut random)) {
+        if let Ok(execution) = noir.execute(&damaged(&file("folded.gz"), &mut random)) {
             assert_eq!(execution.public(), [Fr::from(21_954)]);
         }
     }

@@ -18,22 +18,22 @@ use crate::error::without_panic;
 use crate::machine::Run;
 use crate::source::Sources;
 use crate::translate::{Translation, translate};
-use crate::{Circuit, Execution, Function, NoirError, Program, Values};
+use crate::{Execution, Function, NoirError, NoirProgram, Program, Values};
 
 fn file(name: &str) -> Vec<u8> {
     let samples = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("samples");
     std::fs::read(samples.join(name)).unwrap()
 }
 
-fn load(name: &str) -> Circuit {
-    Circuit::from_artifact(&file(&format!("{name}.json"))).unwrap()
+fn load(name: &str) -> NoirProgram {
+    NoirProgram::from_artifact("sample", &file(&format!("{name}.json"))).unwrap()
 }
 
 /// Returns a sample, and its execution with its own inputs.
-fn sample(name: &str) -> (Circuit, Execution) {
-    let circuit = load(name);
-    let execution = circuit.execute(&file(&format!("{name}.toml"))).unwrap();
-    (circuit, execution)
+fn sample(name: &str) -> (NoirProgram, Execution) {
+    let noir = load(name);
+    let execution = noir.execute(&file(&format!("{name}.toml"))).unwrap();
+    (noir, execution)
 }
 
 /// Parses opcodes in the text format of ACIR.

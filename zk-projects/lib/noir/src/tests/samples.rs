@@ -16,8 +16,8 @@ fn constraints_of_the_samples_do_not_change() {
     let expected = include_str!("../../samples/constraints.txt");
     let line = |line: &str| {
         let name = line.split(' ').next().unwrap();
-        let (circuit, _) = sample(name);
-        let r1cs = circuit.r1cs();
+        let (noir, _) = sample(name);
+        let r1cs = &noir.circuit().r1cs;
         format!("{name} {} {}\n", r1cs.constraints(), r1cs.digest())
     };
     let actual: String = expected.lines().map(line).collect();
@@ -26,9 +26,10 @@ fn constraints_of_the_samples_do_not_change() {
 
 #[test]
 fn public_inputs_are_parameters_and_then_results() {
-    let (circuit, execution) = sample("echo");
+    let (noir, execution) = sample("echo");
     let names = "unused shown flag return.0 return.1 return.2 return.3 return.4";
-    assert_eq!(circuit.public_names().join(" "), names);
+    let inputs = noir.circuit().public_inputs.iter();
+    assert!(inputs.map(|input| &input.name).eq(names.split(' ')));
     assert_eq!(
         execution.public(),
         [11, 22, 1, 22, 33, 33, 5, 0].map(Fr::from)
@@ -38,8 +39,8 @@ fn public_inputs_are_parameters_and_then_results() {
 #[test]
 fn proof_is_bound_to_each_public_input() {
     let mut random = ChaCha8Rng::seed_from_u64(3);
-    let (circuit, execution) = sample("echo");
-    let key = proof::setup::insecure_setup(circuit.r1cs(), &mut random).unwrap();
+    let (noir, execution) = sample("echo");
+    let key = proof::setup::insecure_setup(&noir.circuit().r1cs, &mut random).unwrap();
     let prover = Prover::new(key).unwrap();
     let proof = prover.prove(execution.wires(), &mut random).unwrap();
     prover
@@ -58,31 +59,34 @@ fn proof_is_bound_to_each_public_input() {
 
 #[test]
 fn folded_function_is_constrained_in_each_call() {
-    let (circuit, execution) = sample("folded");
+    let (noir, execution) = sample("folded");
     assert_eq!(execution.public(), [Fr::from(21_954)]);
     for wire in 1..execution.wires().len() {
         let mut wires = execution.wires().to_vec();
         wires[wire] += Fr::one();
-        assert!(circuit.r1cs().first_unsatisfied(&wires).is_some(), "{wire}");
+        assert!(
+            noir.circuit().r1cs.first_unsatisfied(&wires).is_some(),
+            "{wire}"
+        );
     }
 }
 
 #[test]
 fn curve_is_checked_only_if_the_condition_holds() {
-    let circuit = load("guarded");
+    let noir = load("guarded");
     let inputs = |check: bool, y: &str| {
         let point = json!({"x": 1, "y": y});
         json!({"check": check, "value": 1, "x": 1, "a": point, "b": point}).to_string()
     };
     let valid = "17631683881184975370165255887551781615748388533673675138860";
-    assert!(circuit.execute(inputs(true, valid).as_bytes()).is_ok());
-    assert!(circuit.execute(inputs(false, "4").as_bytes()).is_ok());
-    assert!(circuit.execute(inputs(true, "4").as_bytes()).is_err());
+    assert!(noir.execute(inputs(true, valid).as_bytes()).is_ok());
+    assert!(noir.execute(inputs(false, "4").as_bytes()).is_ok());
+    assert!(noir.execute(inputs(true, "4").as_bytes()).is_err());
 }
 
 #[test]
 fn membership_has_the_tree_of_the_crate_gadgets() {
-    let circuit = load("membership");
+    let noir = load("membership");
     let mut tree = Tree::new(Quaternary::new(16));
     let secrets = Vec::from_iter((100..120).map(Fr::from));
     tree.append(&Vec::from_iter(secrets.iter().map(|s| hash(&[*s]))))
@@ -98,11 +102,10 @@ fn membership_has_the_tree_of_the_crate_gadgets() {
         inputs.to_string().into_bytes()
     };
     for position in [0, 9, 14, 19] {
-        circuit
-            .execute(&inputs(secrets[position], position as u64))
+        noir.execute(&inputs(secrets[position], position as u64))
             .unwrap();
     }
-    let error = circuit.execute(&inputs(secrets[0], 1)).err().unwrap();
+    let error = noir.execute(&inputs(secrets[0], 1)).err().unwrap();
     assert!(
         error.to_string().ends_with("the secret is not in the tree"),
         "{error}"
@@ -111,7 +114,9 @@ fn membership_has_the_tree_of_the_crate_gadgets() {
 
 #[test]
 fn errors_name_the_source_line() {
-    let error = Circuit::from_artifact(&file("ecdsa.json")).err().unwrap();
+    let error = NoirProgram::from_artifact("sample", &file("ecdsa.json"))
+        .err()
+        .unwrap();
     assert!(
         error
             .to_string()
@@ -136,10 +141,10 @@ fn errors_name_the_source_line() {
 #[test]
 fn costs_add_up_to_the_constraints() {
     for name in ["lookup", "folded", "tree"] {
-        let circuit = load(name);
-        let costs = circuit.costs_by_opcode();
+        let noir = load(name);
+        let costs = noir.costs_by_opcode();
         let total: usize = costs.iter().map(|cost| cost.constraints).sum();
-        assert_eq!(total, circuit.r1cs().constraints());
+        assert_eq!(total, noir.circuit().r1cs.constraints());
     }
     assert_eq!(load("tree").costs_by_line()[0].name, "tree.nr:3");
 }

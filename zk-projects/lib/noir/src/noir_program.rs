@@ -6,8 +6,10 @@ use acir::FieldElement;
 use acir::circuit::opcodes::MemOpKind;
 use acir::native_types::Witness;
 use ark_bn254::Fr;
-use proof::r1cs::R1cs;
+use program::{Circuit, ManifestInput, WitnessError};
+use proof::statement::Range;
 use serde::Serialize;
+use zeroize::Zeroizing;
 
 use crate::Opcode;
 use crate::abi::{Element, Parameter, Role};
@@ -15,21 +17,28 @@ use crate::artifact::Artifact;
 use crate::error::NoirError;
 use crate::machine::{Failure, Machine, Run, Stop};
 use crate::source::Place;
-use crate::translate::{Translation, translate};
+use crate::translate::translate;
+
+/// The first bytes of a witness file, which is compressed with gzip. No TOML or JSON document begins with them.
+const GZIP: &[u8] = &[0x1f, 0x8b];
 
 /// A compiled Noir program and its translation to R1CS.
 ///
 /// The public inputs are the public parameters and then the returned value, in the same order as for Noir's own verifiers.
-pub struct Circuit {
+pub struct NoirProgram {
     pub(crate) artifact: Artifact,
     pub(crate) elements: Vec<Element>,
-    pub(crate) translation: Translation,
+    circuit: Circuit,
+    /// The opcodes in the order of their constraints, each with the number of constraints up to its end.
+    origins: Vec<(Place, usize)>,
+    /// The calls of unconstrained functions.
+    pub(crate) hints: Vec<Place>,
 }
 
 /// A run of a program that satisfies its constraints. It contains the private inputs.
 pub struct Execution {
     pub(crate) run: Run,
-    wires: Vec<Fr>,
+    wires: Zeroizing<Vec<Fr>>,
     public: usize,
 }
 
@@ -40,7 +49,7 @@ impl Execution {
         &self.wires
     }
 
-    /// Returns the values of the public inputs, in the order of [`Circuit::public_names`].
+    /// Returns the values of the public inputs, in the order of their names in [`NoirProgram::circuit`].
     #[must_use]
     pub fn public(&self) -> &[Fr] {
         &self.wires[1..=self.public]
@@ -58,21 +67,33 @@ pub struct Cost {
     pub constraints: usize,
 }
 
-impl Circuit {
-    /// Reads and translates the file `target/NAME.json` of the compiler. Does not run any code of the program.
+impl NoirProgram {
+    /// Reads and translates the file `target/NAME.json` of the compiler. Does not run any code of the program. The manifest of a
+    /// key records `name`.
     ///
     /// # Errors
     ///
     /// If the file is not a valid artifact of a supported compiler, if an opcode has no translation, or if the program is too large.
-    pub fn from_artifact(json: &[u8]) -> Result<Self, NoirError> {
+    pub fn from_artifact(name: &str, json: &[u8]) -> Result<Self, NoirError> {
         let artifact = Artifact::parse(json)?;
         let elements = artifact.abi.elements();
         let public = witnesses(&elements, &[Role::Public, Role::Returned]);
         let translation = translate(&artifact.program, &artifact.sources, &public, None)?;
+        let input = |witness: &Witness| ManifestInput {
+            name: elements[witness.as_usize()].name.clone(),
+            // The constraints enforce the ranges of integers.
+            range: Range::Field,
+        };
         Ok(Self {
+            circuit: Circuit {
+                name: name.to_owned(),
+                public_inputs: public.iter().map(input).collect(),
+                r1cs: translation.r1cs,
+            },
             artifact,
             elements,
-            translation,
+            origins: translation.origins,
+            hints: translation.hints.iter().map(|(place, _)| *place).collect(),
         })
     }
 
@@ -82,23 +103,16 @@ impl Circuit {
         &self.artifact.version
     }
 
-    /// Returns the constraints.
+    /// Returns the constraints, and a name for each public input, such as `root`, `table[2]` or `return.fee`.
     #[must_use]
-    pub fn r1cs(&self) -> &R1cs {
-        &self.translation.r1cs
+    pub fn circuit(&self) -> &Circuit {
+        &self.circuit
     }
 
     /// Returns the parameters of `main`, and then its returned value.
     #[must_use]
     pub fn parameters(&self) -> Vec<Parameter> {
         self.artifact.abi.parameters()
-    }
-
-    /// Returns a name for each public input, such as `root`, `table[2]` or `return.fee`.
-    #[must_use]
-    pub fn public_names(&self) -> Vec<&str> {
-        let public = self.elements.iter().filter(|e| e.role != Role::Private);
-        public.map(|element| &*element.name).collect()
     }
 
     /// Returns the cost of each kind of opcode, from the highest.
@@ -116,7 +130,7 @@ impl Circuit {
     fn costs(&self, group: impl Fn(Place) -> Option<String>) -> Vec<Cost> {
         let mut groups: BTreeMap<String, (usize, usize)> = BTreeMap::new();
         let mut start = 0;
-        for (place, end) in &self.translation.origins {
+        for (place, end) in &self.origins {
             if let Some(name) = group(*place) {
                 let (opcodes, constraints) = groups.entry(name).or_default();
                 *opcodes += 1;
@@ -134,12 +148,16 @@ impl Circuit {
         costs
     }
 
-    /// Runs the program. `inputs` is the content of `Prover.toml`, or a JSON object with the same keys.
+    /// Runs the program. `inputs` is the content of `Prover.toml`, a JSON object with the same keys, or the witness file
+    /// `target/NAME.gz` of `nargo execute`. A witness file is only checked.
     ///
     /// # Errors
     ///
-    /// If the inputs do not fit the parameters, if an assertion fails, or if the program asks an oracle.
+    /// If the inputs do not fit the parameters, if an assertion fails, if the program asks an oracle, or if a witness file is damaged.
     pub fn execute(&self, inputs: &[u8]) -> Result<Execution, NoirError> {
+        if inputs.starts_with(GZIP) {
+            return self.read_witness(inputs);
+        }
         let values = self.artifact.abi.encode(inputs)?;
         let values = values.into_iter().map(FieldElement::from_repr);
         let given = self.elements.iter().zip(values);
@@ -164,12 +182,7 @@ impl Circuit {
         self.complete(run)
     }
 
-    /// Reads the file `target/NAME.gz` that `nargo execute` writes.
-    ///
-    /// # Errors
-    ///
-    /// If the file is damaged, or if its values do not satisfy this program.
-    pub fn read_witness(&self, file: &[u8]) -> Result<Execution, NoirError> {
+    fn read_witness(&self, file: &[u8]) -> Result<Execution, NoirError> {
         let run = Run::read(&self.artifact.program, file)?;
         self.complete(run)
             .map_err(|error| NoirError::WitnessFile(error.to_string()))
@@ -181,9 +194,9 @@ impl Circuit {
         let Artifact {
             program, sources, ..
         } = &self.artifact;
-        let wires = translate(program, sources, &public, Some(&run))?.wires;
-        if let Some(constraint) = self.r1cs().first_unsatisfied(&wires) {
-            let origins = &self.translation.origins;
+        let wires = Zeroizing::new(translate(program, sources, &public, Some(&run))?.wires);
+        if let Some(constraint) = self.circuit().r1cs.first_unsatisfied(&wires) {
+            let origins = &self.origins;
             let (place, _) = origins[origins.partition_point(|(_, end)| *end <= constraint)];
             return Err(NoirError::Unsatisfied {
                 location: sources.location(place),
@@ -229,6 +242,16 @@ impl Circuit {
             }
             Stop::OutOfSteps => unreachable!("no run takes 2^64 steps"),
         }
+    }
+}
+
+impl program::Program for NoirProgram {
+    fn circuit(&self) -> Option<&Circuit> {
+        Some(&self.circuit)
+    }
+
+    fn witness(&self, input: &[u8]) -> Result<Zeroizing<Vec<Fr>>, WitnessError> {
+        Ok(self.execute(input)?.wires)
     }
 }
 

@@ -1,0 +1,254 @@
+//! `noir audit`: searches for hints that a prover can forge, and proves the forged statement.
+
+use std::fmt;
+
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use noir::{Audit, Execution, Hint, NoirProgram, SearchEnd, SecondAnswer, Verdict};
+use proof::prove::Prover;
+use proof::setup::insecure_setup;
+use serde::Serialize;
+
+use crate::commands::Outcome;
+use crate::error::CliError;
+use crate::output::Output;
+use crate::progress::Bar;
+
+/// Maximum number of hints, names or values in a list of the text.
+const LISTED: usize = 10;
+
+#[derive(Serialize)]
+struct Report<'a> {
+    verdict: Verdict,
+    search: SearchEnd,
+    second_answer: Option<Forgery<'a>>,
+    open_hints: &'a [Hint],
+    open_results: &'a [String],
+    unused_inputs: &'a [String],
+}
+
+/// A second answer for which a proof was created and verified.
+#[derive(Serialize)]
+struct Forgery<'a> {
+    hint: &'a Hint,
+    honest_results: Vec<String>,
+    forged_results: Vec<String>,
+    changed_inputs: &'a [String],
+    public_inputs: Vec<PublicInput<'a>>,
+}
+
+#[derive(Serialize)]
+struct PublicInput<'a> {
+    name: &'a str,
+    forged: String,
+    /// `None` if an honest run fails.
+    honest: Option<String>,
+}
+
+pub(super) fn run(
+    program: &NoirProgram,
+    execution: Option<&Execution>,
+    output: Output,
+) -> Result<Outcome, CliError> {
+    let audit = audit(program, execution);
+    let answer = audit.second_answer.as_ref();
+    output.print(&Report {
+        verdict: audit.verdict,
+        search: audit.search,
+        second_answer: answer.map(|answer| prove(program, answer)).transpose()?,
+        open_hints: &audit.open_hints,
+        open_results: &audit.open_results,
+        unused_inputs: &audit.unused_inputs,
+    })?;
+    Ok(Outcome::of(audit.verdict != Verdict::Underconstrained))
+}
+
+/// Audits a program without inputs, and prints a warning to standard error unless the inputs determine all results.
+pub(super) fn warn(program: &NoirProgram) {
+    let problem = match audit(program, None).verdict {
+        Verdict::Determined => return,
+        Verdict::Undecided => {
+            "the audit cannot prove that the inputs determine all hints and results"
+        }
+        Verdict::Underconstrained => "a prover can choose what this program returns",
+    };
+    eprintln!("WARNING: {problem}. For details, run `zk-prove noir audit` with --input.");
+}
+
+fn audit(program: &NoirProgram, execution: Option<&Execution>) -> Audit {
+    let _spinner = Bar::spinner("auditing the program");
+    program.audit(execution)
+}
+
+/// Creates and verifies a proof for a second answer, with a temporary key.
+fn prove<'a>(program: &'a NoirProgram, answer: &'a SecondAnswer) -> Result<Forgery<'a>, CliError> {
+    let _spinner = Bar::spinner("forging a proof");
+    let circuit = program.circuit();
+    let prover = Prover::new(insecure_setup(&circuit.r1cs, &mut OsRng)?)?;
+    let proof = prover.prove(answer.forged.wires(), &mut OsRng)?;
+    let public = answer.forged.public();
+    prover.verifier().verify(public, &proof)?;
+    let input = |index: usize| PublicInput {
+        name: &circuit.public_inputs[index].name,
+        forged: signed(public[index]),
+        honest: answer
+            .honest
+            .as_ref()
+            .and_then(|values| values.get(index).copied().map(signed)),
+    };
+    Ok(Forgery {
+        hint: &answer.hint,
+        honest_results: answer
+            .replaced
+            .iter()
+            .map(|(honest, _)| signed(*honest))
+            .collect(),
+        forged_results: answer
+            .replaced
+            .iter()
+            .map(|(_, forged)| signed(*forged))
+            .collect(),
+        changed_inputs: &answer.changed_inputs,
+        public_inputs: (0..public.len()).map(input).collect(),
+    })
+}
+
+/// Formats a field element. Writes r - 42 as -42.
+fn signed(number: Fr) -> String {
+    let negated = (-number).to_string();
+    match negated.len() < 40 && negated != "0" {
+        true => format!("-{negated}"),
+        false => number.to_string(),
+    }
+}
+
+fn list(items: &[String]) -> String {
+    match items.split_at_checked(LISTED) {
+        Some((first, rest)) if !rest.is_empty() => {
+            format!("{}, and {} more", first.join(", "), rest.len())
+        }
+        _ => items.join(", "),
+    }
+}
+
+impl fmt::Display for Forgery<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Hint { function, location } = self.hint;
+        let (forged, honest) = (list(&self.forged_results), list(&self.honest_results));
+        writeln!(
+            out,
+            "UNDERCONSTRAINED: {location}: `{function}` can return {forged} instead of {honest}."
+        )?;
+        writeln!(
+            out,
+            "A forged proof was created, and the verifier accepted it with these public inputs:"
+        )?;
+        for (
+            index,
+            PublicInput {
+                name,
+                forged,
+                honest,
+            },
+        ) in self.public_inputs.iter().enumerate()
+        {
+            match honest.as_ref().filter(|honest| *honest != forged) {
+                Some(honest) => {
+                    writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?
+                }
+                None if index < LISTED
+                    || self.changed_inputs.iter().any(|changed| changed == name) =>
+                {
+                    writeln!(out, "  {name} = {forged}")?;
+                }
+                None => {}
+            }
+        }
+        if !self.changed_inputs.is_empty() {
+            writeln!(
+                out,
+                "The audit changed this input: {}.",
+                list(self.changed_inputs)
+            )?;
+        }
+        if self
+            .public_inputs
+            .iter()
+            .all(|input| input.honest.is_none())
+        {
+            writeln!(out, "An honest run with the same inputs fails.")?;
+        }
+        writeln!(
+            out,
+            "Add assertions that allow only the right results of `{function}`."
+        )
+    }
+}
+
+impl fmt::Display for Report<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if let Some(forgery) = &self.second_answer {
+            return forgery.fmt(out);
+        }
+        let verdict = match self.verdict {
+            Verdict::Determined => {
+                "determined: the inputs allow only one value for each hint and each result"
+            }
+            Verdict::Undecided => {
+                "undecided: the audit found no fault, but cannot prove that there is none"
+            }
+            Verdict::Underconstrained => {
+                "UNDERCONSTRAINED: the same inputs allow different results"
+            }
+        };
+        writeln!(out, "{verdict}")?;
+        if !self.open_results.is_empty() {
+            writeln!(
+                out,
+                "  results that may have another value: {}",
+                list(self.open_results)
+            )?;
+        }
+        // The checks of the compiler's own hints are not the author's task.
+        let (inserted, own): (Vec<_>, Vec<_>) = self
+            .open_hints
+            .iter()
+            .partition(|hint| hint.is_from_compiler());
+        for Hint { function, location } in own {
+            writeln!(
+                out,
+                "  {location}: check that the assertions allow only one result of `{function}`"
+            )?;
+        }
+        if !inserted.is_empty() {
+            let locations = Vec::from_iter(inserted.iter().map(|hint| hint.location.clone()));
+            writeln!(
+                out,
+                "  undecided hints that the compiler inserted and checks: {}",
+                list(&locations)
+            )?;
+        }
+        if !self.unused_inputs.is_empty() {
+            writeln!(
+                out,
+                "  inputs that no constraint uses: {}",
+                list(self.unused_inputs)
+            )?;
+        }
+        match self.search {
+            SearchEnd::NotTried => writeln!(
+                out,
+                "To search for a forged proof too, pass --input Prover.toml."
+            ),
+            SearchEnd::NoneFound => writeln!(
+                out,
+                "The search near the given inputs found no forged proof."
+            ),
+            SearchEnd::Stopped => writeln!(
+                out,
+                "The search for a forged proof is incomplete: the program is too large, or asks an oracle."
+            ),
+            SearchEnd::Found => Ok(()),
+        }
+    }
+}
