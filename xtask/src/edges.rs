@@ -56,6 +56,7 @@ const TABLE: &[(&str, &str)] = &[
     ("program", "gadgets ptau proof"),
     ("circom", "proof program"),
     ("circuit-audit", "proof"),
+    ("noir", "gadgets proof program circuit-audit"),
     ("zk-store", "storage gadgets bn254"),
     ("smart-contracts", "gadgets proof"),
     (
@@ -72,7 +73,7 @@ const TABLE: &[(&str, &str)] = &[
     ("password-verifier", APPLICATION),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom program ptau proof smart-contracts statement-suite devnet mixer token-transfer merkle-proof password-verifier",
+        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet mixer token-transfer merkle-proof password-verifier",
     ),
     (
         "bench",
