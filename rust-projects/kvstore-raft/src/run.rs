@@ -21,7 +21,7 @@ use crate::base::http_listener::Gate;
 use crate::base::tls::is_local;
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
-use crate::bootstrap::join::{bootstrap_or_join, conflict, member};
+use crate::bootstrap::join::{bootstrap_or_join, member, record_conflict};
 use crate::data_dir::DataDirError;
 use crate::data_dir::identity::{Claim, Identity};
 use crate::data_dir::open::open_states;
@@ -189,7 +189,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let failed = tokio::select! {
         () = stop => None,
         served = services.join_next() => Some(RunError::Service(format!("{served:?}"))),
-        error = conflict(&shared, &dir), if starts_alone => Some(error.into()),
+        () = shared.until(|view| view.is_expected_elsewhere), if starts_alone => Some(record_conflict(&dir).into()),
         joined = &mut ended => return ended_with(joined, config.id),
     };
     inbox.stop();

@@ -16,7 +16,6 @@ use crate::base::tls::Credentials;
 use crate::base::token::{Token, write_private};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{is_stored, keep_token, new_token, token_file};
-use crate::node::cluster_state::Shared;
 
 /// Maximum time to wait for a leader that accepts this node.
 const JOIN_PATIENCE: Duration = Duration::from_secs(30);
@@ -102,10 +101,9 @@ pub(crate) async fn bootstrap_or_join(
     Ok((identity, token))
 }
 
-/// Waits until a node of another cluster has sent a message to this node, which has just created a cluster of one node. Records this in the data
-/// directory `dir`, so that an automatic restart fails too.
-pub(crate) async fn conflict(shared: &Shared, dir: &Path) -> BootstrapError {
-    shared.until(|view| view.is_expected_elsewhere).await;
+/// Records in the data directory `dir` that another cluster expects this node, so that an automatic restart fails too. Returns the error
+/// that stops the node.
+pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
     let file = dir.join(CONFLICT_FILE);
     if let Err(error) = write_private(&file, "") {
         tracing::warn!(%error, "cannot record the conflict with another cluster in the data directory");
@@ -133,7 +131,7 @@ fn set_default_token(
     }
     let home = std::env::home_dir();
     let (token, previous) = if config.peers.is_empty() {
-        // Accept the user's token too, so that a cluster in which this node has lost its directory can cause a [`conflict`].
+        // Accept the user's token too, so that a cluster in which this node has lost its directory can report the conflict.
         let of_user = home.and_then(|home| Token::read(&home.join(USER_TOKEN_FILE)).ok());
         (new_token()?, of_user)
     } else {
