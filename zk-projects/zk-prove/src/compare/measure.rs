@@ -79,6 +79,7 @@ impl<'a> Runner<'a> {
         let directory =
             tempfile::tempdir().map_err(CliError::io("create", Path::new("a directory")))?;
         secrets::write_new(&directory.path().join("input"), system.input.as_bytes())?;
+        paths::write(&directory.path().join("program.json"), system.compiled)?;
         Ok(Self {
             system,
             runs,
@@ -211,6 +212,7 @@ impl<'a> Runner<'a> {
         let [result, errors] = ["result", "errors"].map(|name| self.path(name));
         let (began, processor_before) = (Instant::now(), children_processor_ms());
         let mut child = Command::new(&self.system.program)
+            .args(self.system.group.split_whitespace())
             .args(arguments.split_whitespace())
             .arg("--json")
             .current_dir(self.directory.path())

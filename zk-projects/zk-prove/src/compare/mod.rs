@@ -23,7 +23,8 @@ Examples:
   zk-prove compare                               # writes comparison.html
   zk-prove compare --leaves 1,10 --out costs.md  # writes costs.md and plots/systems-*.svg
 
-Halo2 and folding are separate programs. To include them, run this in the repository first:
+To include Noir, Halo2 and folding, run these commands in the repository first:
+  cargo build --release --bin zk-prove --features noir
   cargo build --release --manifest-path zk-projects/systems/Cargo.toml";
 
 #[derive(Debug, Args)]

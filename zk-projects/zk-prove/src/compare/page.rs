@@ -9,7 +9,7 @@ pub(super) const PLOTS: &str = "plots";
 
 const TITLE: &str = "Proof systems compared";
 
-const STATEMENT: &str = "Groth16 and Halo2 prove the statement `merkle-proof` for the same random input: a member of a tree with 2^32 \
+const STATEMENT: &str = "Groth16, Noir and Halo2 prove the statement `merkle-proof` for the same random input: a member of a tree with 2^32 \
     leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
     leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof.";
 
@@ -18,12 +18,14 @@ const METHOD: &str = "Each command ran in a process of its own. Every proof was 
     those of the whole command. Gas is that of a transaction that only verifies; 21,000 of it is the base cost of any transaction.";
 
 const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 and Nova store only the powers of tau, and \
-    compute their keys when they load them. The lines are those of the circuit's source files. Groth16 and Nova take Poseidon from the \
-    toolkit's library, which is not counted; for Halo2, it is part of the circuit.";
+    compute their keys when they load them. The lines are those of the circuit's source files. Groth16, Noir and Nova take Poseidon \
+    from a library, which is not counted; for Halo2, it is part of the circuit.";
 
-const CHOICES: [&str; 4] = [
+const CHOICES: [&str; 5] = [
     "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
      gas. Each change of the circuit needs a new ceremony.",
+    "Choose Noir if you want to write the statement as a program instead of as constraints. Here it is translated to Groth16, so proofs, gas \
+     and ceremony are the same. The compiler decides how many constraints the prover needs.",
     "Choose Halo2 if you have many circuits, or change them often. One `.ptau` file serves all of them. Custom gates and lookups make \
      some computations much cheaper than in R1CS, but the circuit is more work to write, and proofs and gas are larger.",
     "Choose folding (Nova) if one party repeats the same step many times. The proof has the same size for any number of steps, and the \

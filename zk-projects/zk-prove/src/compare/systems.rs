@@ -34,6 +34,12 @@ pub(super) struct System {
     pub(super) lines: usize,
     #[serde(skip)]
     pub(super) program: PathBuf,
+    /// Argument before `setup`, `prove` and `verify`.
+    #[serde(skip)]
+    pub(super) group: &'static str,
+    /// Content of the file `program.json`, for a system that reads a compiled program.
+    #[serde(skip)]
+    pub(super) compiled: &'static [u8],
     /// Arguments that `setup`, `prove` and `verify` take before their options.
     #[serde(skip)]
     pub(super) statement: &'static str,
@@ -51,6 +57,10 @@ pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<Str
     let own = std::env::current_exe().map_err(CliError::io("find", Path::new("zk-prove")))?;
     let mut systems = vec![groth16(own, input)];
     let mut missing = Vec::new();
+    #[cfg(feature = "noir")]
+    systems.push(noir(systems[0].program.clone(), input));
+    #[cfg(not(feature = "noir"))]
+    missing.push(CliError::WithoutNoir.to_string());
     let mut find = |command| {
         let found = outside::find(command);
         found.map_err(|error| missing.push(error.to_string())).ok()
@@ -69,10 +79,30 @@ fn groth16(program: PathBuf, input: &str) -> System {
         library: "this toolkit",
         lines: lines(include_str!("../../../merkle-proof/src/circuit.rs")),
         program,
+        group: "",
+        compiled: &[],
         statement: STATEMENT,
         input_option: "--input",
         input: input.to_owned(),
         contract: Contract::Groth16,
+    }
+}
+
+#[cfg(feature = "noir")]
+fn noir(program: PathBuf, input: &str) -> System {
+    // The Noir program has the same inputs, but in one object.
+    let document: serde_json::Value = serde_json::from_str(input).expect("an example is JSON");
+    let parts = ["public", "private"].into_iter();
+    let fields = parts.filter_map(|part| document[part].as_object().cloned());
+    System {
+        name: "Noir to Groth16".to_owned(),
+        library: "acvm, this toolkit",
+        lines: lines(include_str!("../../../lib/noir/samples/membership.nr")),
+        group: "noir",
+        compiled: noir::samples::MEMBERSHIP,
+        statement: "program.json",
+        input: serde_json::Value::Object(fields.flatten().collect()).to_string(),
+        ..groth16(program, input)
     }
 }
 
@@ -84,6 +114,8 @@ fn halo2(program: PathBuf, input: &str) -> System {
         lines: lines(include_str!("../../../systems/halo2/src/circuit.rs"))
             + lines(include_str!("../../../systems/halo2/src/layout.rs")),
         program,
+        group: "",
+        compiled: &[],
         statement: "",
         input_option: "--input",
         input: input.to_owned(),
@@ -102,6 +134,8 @@ fn folding(program: PathBuf, count: u32) -> System {
         library: "nova-snark",
         lines: lines(include_str!("../../../systems/folding/src/step.rs")),
         program,
+        group: "",
+        compiled: &[],
         statement: "",
         input_option: "--leaves",
         input: (0..count).map(leaf).collect(),

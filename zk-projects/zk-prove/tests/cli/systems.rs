@@ -56,11 +56,12 @@ fn compare_has_rows_only_for_systems_that_are_built() {
     let output = run(&directory, "compare --runs 1 --out docs/page.md --json");
     assert!(output.status.success(), "{output:?}");
     let result = json(&String::from_utf8(output.stdout).unwrap());
-    let [row] = &result["rows"].as_array().unwrap()[..] else {
-        panic!("{result}");
-    };
-    assert_eq!(row["proof_bytes"], 256.0);
-    assert!(row["gas"].as_f64().unwrap() > 200_000.0);
+    let rows = result["rows"].as_array().unwrap();
+    assert_eq!(rows.len(), if cfg!(feature = "noir") { 2 } else { 1 });
+    for row in rows {
+        assert_eq!(row["proof_bytes"], 256.0);
+        assert!(row["gas"].as_f64().unwrap() > 200_000.0);
+    }
     let page = fs::read_to_string(directory.path().join("docs/page.md")).unwrap();
     assert!(page.contains("| Groth16 |") && page.contains("`zk-prove halo2` is not built"));
     assert!(page.contains("(plots/systems-size.svg)"));
