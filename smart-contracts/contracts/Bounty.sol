@@ -44,7 +44,11 @@ contract Bounty {
         // The contract computes the context itself, so a copied proof is not valid for another recipient, contract or chain.
         inputs[1] = uint256(keccak256(abi.encode(block.chainid, address(this), recipient))) % GROUP_ORDER;
         verifier.verify(proof, inputs);
-        (bool success,) = recipient.call{value: reward, gas: 100_000}("");
+        bool success;
+        // The recipient's code gets 100,000 gas. Solidity's `call` would also copy the returned data, at the caller's cost.
+        assembly ("memory-safe") {
+            success := call(100000, recipient, reward, 0, 0, 0, 0)
+        }
         if (!success) revert PaymentFailed();
     }
 }

@@ -79,7 +79,11 @@ contract Mixer is MerkleTree {
 
     function pay(address to, uint256 amount) private {
         if (amount == 0) return;
-        (bool success,) = to.call{value: amount, gas: PAYMENT_GAS}("");
+        bool success;
+        // Solidity's `call` would copy the returned data, at the caller's cost and beyond the gas limit.
+        assembly ("memory-safe") {
+            success := call(PAYMENT_GAS, to, amount, 0, 0, 0, 0)
+        }
         if (!success) revert PaymentFailed(to);
     }
 }

@@ -193,17 +193,19 @@ fn note_stays_unspent_if_recipient_or_relayer_reverts() {
     scene.withdraw(&to_hostile).unwrap();
 }
 
-/// The recipient's code is an endless loop.
 #[test]
 fn recipient_cannot_use_up_the_gas_of_the_relayer() {
     let mut scene = scene();
     let hostile = Address::repeat_byte(0x99);
-    let endless = Bytes::from_static(&[0x5b, 0x5f, 0x56]);
-    scene.chain.put_code(hostile, endless);
     let withdrawal = scene.withdrawal(arbitrary(2), hostile, CAROL, U256::ONE);
-    let error = scene.withdraw(&withdrawal).map(drop).unwrap_err();
-    let is_limited = matches!(error, CallError::Reverted { gas, .. } if gas < 400_000);
-    assert!(is_limited, "{error:?}");
+    let endless_loop: &[u8] = &[0x5b, 0x5f, 0x56];
+    let revert_with_200_kib: &[u8] = &[0x62, 0x03, 0x20, 0x00, 0x5f, 0xfd];
+    for code in [endless_loop, revert_with_200_kib] {
+        scene.chain.put_code(hostile, Bytes::from_static(code));
+        let error = scene.withdraw(&withdrawal).map(drop).unwrap_err();
+        let is_limited = matches!(error, CallError::Reverted { gas, .. } if gas < 400_000);
+        assert!(is_limited, "{error:?}");
+    }
 }
 
 #[test]
