@@ -17,6 +17,7 @@ use gadgets::nullifier;
 use storage::Engine;
 use zk_store::{LocalTree, NullifierSet, StoreError, Transaction, TreeStore};
 
+use crate::history;
 use crate::identity::Identity;
 use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
 
@@ -30,6 +31,11 @@ pub enum GroupError {
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),
+    /// The store does not contain the leaves of the group's root.
+    #[error(
+        "the stored leaves do not lead to the group's root: restore the store from a backup, or add a file with exactly the group's leaves, in their original order"
+    )]
+    LeavesLost,
     /// The leaf is not in the tree.
     #[error("the leaf is not among the {leaves} leaves of the tree")]
     NotMember {
@@ -97,8 +103,8 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do not belong to this root are ignored, and
-    /// [`Self::add`] overwrites them.
+    /// Opens the group with the root `root`, such as the root in a contract. Stored leaves that do not belong to this root are ignored.
+    /// The leaves of each root that [`Self::add`] returns stay in the store, so the group can be opened at any of these roots.
     pub fn at_root(engine: E, root: Fr) -> Self {
         Self {
             trusted_root: Some(root),
@@ -106,14 +112,19 @@ impl<E: Engine> Group<E> {
         }
     }
 
-    /// Returns the number of leaves in the tree: members and public values.
+    /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves are lost.
     ///
     /// # Errors
     ///
     /// If the store fails.
     pub fn leaves(&self) -> Result<u64, GroupError> {
-        let count = LEAVES.leaf_count_at_root(&self.engine, self.root()?)?;
-        Ok(count.unwrap_or(0))
+        if let Ok(Some(count)) = LEAVES.leaf_count_at_root(&self.engine, self.root()?) {
+            return Ok(count);
+        }
+        match self.load() {
+            Err(GroupError::LeavesLost) => Ok(0),
+            tree => Ok(tree?.leaves().len() as u64),
+        }
     }
 
     /// Returns the number of members: the leaves that are not public values.
@@ -142,19 +153,39 @@ impl<E: Engine> Group<E> {
             .map_or_else(|| LEAVES.root(&self.engine), Ok)?)
     }
 
+    /// Reads the leaves of the root from the stored tree, or from the history if the tree does not contain them.
     fn load(&self) -> Result<LocalTree<3>, GroupError> {
-        Ok(LEAVES.load(&self.engine, self.root()?)?)
+        let root = self.root()?;
+        let loaded = LEAVES.load(&self.engine, root).or_else(|error| {
+            if matches!(error, StoreError::Storage(_)) {
+                return Err(error);
+            }
+            let (earliest, added) = history::read(&self.engine, root)?;
+            let mut tree = LEAVES.load(&self.engine, earliest)?;
+            tree.append(&added)?;
+            Ok(tree)
+        });
+        match loaded {
+            Ok(tree) if tree.root() == root => Ok(tree),
+            Err(error @ StoreError::Storage(_)) => Err(error.into()),
+            _ => Err(GroupError::LeavesLost),
+        }
     }
 
     /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and leaves that the tree contains already. Writes
-    /// a long list in several transactions: after a crash, the store may contain only the first part of the list.
+    /// a long list in several transactions: after a crash, the store may contain only the first part of the list. If the stored leaves
+    /// are lost, `leaves` replace them, provided that they lead to the group's root.
     ///
     /// # Errors
     ///
-    /// If the store fails, or its leaves do not lead to the root.
+    /// [`GroupError::LeavesLost`], or [`GroupError::Store`] if the store fails.
     pub fn add(&mut self, leaves: &[Fr]) -> Result<Fr, GroupError> {
         // Compute the new root in memory, from verified leaves: the caller publishes it, so it must not depend on the store.
-        let mut tree = self.load()?;
+        let (mut tree, is_lost) = match self.load() {
+            Err(GroupError::LeavesLost) => (LEAVES.load(&self.engine, LEAVES.empty_root())?, true),
+            tree => (tree?, false),
+        };
+        let parent = tree.root();
         let mut seen: BTreeSet<Fr> = tree.leaves().iter().copied().chain([Fr::ZERO]).collect();
         let new: Vec<Fr> = leaves
             .iter()
@@ -162,6 +193,12 @@ impl<E: Engine> Group<E> {
             .filter(|leaf| seen.insert(*leaf))
             .collect();
         tree.append(&new)?;
+        if is_lost && tree.root() != self.root()? {
+            return Err(GroupError::LeavesLost);
+        }
+        if self.trusted_root.is_some() && !new.is_empty() {
+            history::record(&self.engine, parent, &new, tree.root())?;
+        }
         LEAVES.follow(&self.engine, tree.leaves(), tree.root())?;
         self.trusted_root = self.trusted_root.map(|_| tree.root());
         Ok(tree.root())

@@ -18,6 +18,7 @@ pub mod app;
 pub mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
+mod history;
 pub mod identity;
 pub mod statement;
 

@@ -108,9 +108,9 @@ impl Application for App {
                 Command::Deposit { note, .. } => Report::new(&pool.deposit(note)?),
                 Command::Input { note, payment, .. } => {
                     let (public, private) = pool.input(&read_secret(note)?, payment)?;
-                    Ok(Report::document(proof::input::write::<Withdraw>(
+                    Report::secret_document(proof::input::write::<Withdraw>(
                         &public, &private, false,
-                    )))
+                    ))
                 }
                 Command::Withdraw {
                     note: Some(note),

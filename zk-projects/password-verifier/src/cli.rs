@@ -8,13 +8,13 @@ use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
-    Result, StoreArgs, TimedProof, milliseconds, now, read_secret, read_secret_text,
+    Result, StoreArgs, TimedProof, milliseconds, read_secret, read_secret_text,
 };
 use gadgets::context::{abi_encode_address, keccak};
 use serde::Serialize;
 use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
-use smart_contracts::words::{proof_argument, word};
+use smart_contracts::words::{number, proof_argument, word};
 use storage::Engine;
 use zeroize::Zeroizing;
 
@@ -251,7 +251,7 @@ impl<'w> Service<'w> {
             &mut OsRng,
         )?;
         // Save the salt before the transaction: without the salt, the user could never log in. If the transaction fails, the name is still
-        // free, and the next registration replaces the saved record.
+        // free, and the next registration saves another salt.
         self.records.replace(of.user, &registration)?;
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, of.user)),
@@ -269,12 +269,12 @@ impl<'w> Service<'w> {
         if on_chain.commitment.is_zero() {
             return Err(LoginError::Unknown.into());
         }
-        let registration = self.records.record(of.user)?.registration;
-        if word(registration.commitment) != on_chain.commitment {
-            return Err(Error::new(
-                "the stored salt does not belong to the user's commitment in the contract: restore the store from a backup",
-            ));
-        }
+        let registration = self
+            .records
+            .registration(of.user, number(on_chain.commitment))?;
+        let registration = registration.ok_or_else(|| {
+            Error::new("the store has no salt for the user's commitment in the contract: restore the store from a backup")
+        })?;
         let (key, salt) = (of.key.as_ref(), &registration.salt);
         let secrets = Secrets::derive(SERVICE, of.user, of.password, key, salt, registration.cost)?;
         if secrets.commitment() != registration.commitment {
@@ -282,18 +282,23 @@ impl<'w> Service<'w> {
                 "the password or the key file is wrong; nothing was sent",
             ));
         }
+        let nonce = on_chain.nonce.saturating_to();
+        // The contract compares the expiry with the chain's time, which can be ahead of this machine's clock.
+        let now_s = self.devnet.chain().block().timestamp;
         let intent = Intent {
             chain_id: self.devnet.chain().chain_id(),
             contract: self.address.into_array(),
             action: Action::Login(keccak(action.as_bytes())),
             session: abi_encode_address(OPERATOR.into_array()),
+            nonce: Some(nonce),
+            latest_expiry_s: now_s.saturating_add(EXPIRES_AFTER_S),
         };
         let challenge = Challenge {
             chain_id: intent.chain_id,
             contract: intent.contract,
             user: user_word(SERVICE, of.user),
-            nonce: on_chain.nonce.saturating_to(),
-            expiry_s: now() + EXPIRES_AFTER_S,
+            nonce,
+            expiry_s: intent.latest_expiry_s,
             action: intent.action,
             session: intent.session,
         };

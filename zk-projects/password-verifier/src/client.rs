@@ -159,6 +159,11 @@ pub struct Intent {
     pub action: Action,
     /// The client's own session, as in [`Challenge::session`].
     pub session: Word,
+    /// The user's next nonce, which the client has read from the contract. A service that chooses nonces could collect several valid
+    /// proofs by asking the user to try again. `None` is accepted only for a registry without a blockchain, which is its own verifier.
+    pub nonce: Option<u64>,
+    /// The latest expiry that the user accepts, in seconds since 1970.
+    pub latest_expiry_s: u64,
 }
 
 /// The secrets of a user at one service. Wiped when dropped, never printed.
@@ -239,12 +244,27 @@ impl Secrets {
         intent: &Intent,
         challenge: &Challenge,
     ) -> Result<(Public, Private), ClientError> {
+        // The pattern names every field, so that a new field cannot stay unchecked.
+        let Challenge {
+            chain_id,
+            contract,
+            user,
+            nonce,
+            expiry_s,
+            action,
+            session,
+        } = *challenge;
+        let is_next = intent
+            .nonce
+            .map_or(contract == [0; 20], |next| next == nonce);
         for (part, is_same) in [
-            ("user", identity(challenge.user) == self.0.identity),
-            ("chain", challenge.chain_id == intent.chain_id),
-            ("contract", challenge.contract == intent.contract),
-            ("action", challenge.action == intent.action),
-            ("session", challenge.session == intent.session),
+            ("user", identity(user) == self.0.identity),
+            ("chain", chain_id == intent.chain_id),
+            ("contract", contract == intent.contract),
+            ("action", action == intent.action),
+            ("session", session == intent.session),
+            ("nonce", is_next),
+            ("expiry", expiry_s <= intent.latest_expiry_s),
         ] {
             if !is_same {
                 return Err(ClientError::OtherChallenge(part));

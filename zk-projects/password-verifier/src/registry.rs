@@ -9,6 +9,7 @@
 //!
 //! ```text
 //! password/user/USER        commitment (32), memory, passes, lanes (4 each), salt
+//! password/earlier/USER COMMITMENT   a replaced record of password/user
 //! password/name/USER        a claim of the name          USER is user_word, 32 bytes
 //! password/login/USER NONCE a claim of the nonce (8)
 //! ```
@@ -17,7 +18,7 @@ use ark_bn254::Fr;
 use gadgets::context::Word;
 use proof::statement::Statement;
 use proof::verify::{Proof, Verifier, VerifyError};
-use storage::{Direction, Engine, KeyRange};
+use storage::{Batch, Direction, Engine, KeyRange};
 use zk_store::{StoreError, claim, number_bytes, read_number};
 
 use crate::client::{Cost, Registration};
@@ -96,14 +97,44 @@ impl<E: Engine> Registry<E> {
     }
 
     /// Stores the registration of a user, and replaces an earlier one. Use this function if a contract decides whether the name is free.
+    /// The earlier one stays available through [`Self::registration`], because its transaction may still reach the chain.
     ///
     /// # Errors
     ///
     /// If the store fails.
     pub fn replace(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
-        let key = user_key(&user_word(&self.service, user));
-        let written = self.engine.put(&key, &to_bytes(registration));
-        Ok(written.map_err(StoreError::from)?)
+        let user = user_word(&self.service, user);
+        let earlier = self
+            .engine
+            .get(&user_key(&user))
+            .map_err(StoreError::from)?;
+        let mut batch = Batch::new();
+        if let Some(earlier) = earlier.as_deref().and_then(from_bytes) {
+            batch.put(earlier_key(&user, earlier.commitment), to_bytes(&earlier));
+        }
+        batch.put(user_key(&user), to_bytes(registration));
+        Ok(self.engine.write(&batch).map_err(StoreError::from)?)
+    }
+
+    /// Returns the current or replaced registration of a user that has this commitment, or `None` if the store has none.
+    ///
+    /// # Errors
+    ///
+    /// If the store fails.
+    pub fn registration(
+        &self,
+        user: &str,
+        commitment: Fr,
+    ) -> Result<Option<Registration>, LoginError> {
+        let user = user_word(&self.service, user);
+        for key in [user_key(&user), earlier_key(&user, commitment)] {
+            let value = self.engine.get(&key).map_err(StoreError::from)?;
+            let found = value.as_deref().and_then(from_bytes);
+            if let Some(found) = found.filter(|found| found.commitment == commitment) {
+                return Ok(Some(found));
+            }
+        }
+        Ok(None)
     }
 
     /// Returns the record of a user, which the client needs to derive the secrets.
@@ -209,6 +240,15 @@ impl<E: Engine> Registry<E> {
 
 fn user_key(user: &Word) -> Vec<u8> {
     [b"password/user/", &user[..]].concat()
+}
+
+fn earlier_key(user: &Word, commitment: Fr) -> Vec<u8> {
+    [
+        b"password/earlier/",
+        &user[..],
+        &number_bytes(commitment)[..],
+    ]
+    .concat()
 }
 
 fn logins_key(user: &Word) -> Vec<u8> {

@@ -155,7 +155,11 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
                 std::mem::replace(&mut transaction, Transaction::new(engine)).commit()?;
             }
             transaction.commit()?;
-            let count = self.leaf_count_at_root(engine, root)?;
+            // Leaves that are all 0 have the root of the empty tree, whose count is always 0.
+            let count = match root == self.empty_root() {
+                true => Some(self.leaves(engine)?),
+                false => self.leaf_count_at_root(engine, root)?,
+            };
             match self.root(engine)? == root && count == Some(leaves.len() as u64) {
                 true => Ok(()),
                 false => Err(StoreError::WrongRoot { tree: self.name }),

@@ -93,6 +93,15 @@ fn tree_follows_a_list_whose_last_leaves_were_replaced() {
 }
 
 #[test]
+fn tree_follows_a_list_that_begins_with_0() {
+    let engine = MemoryEngine::new();
+    for leaves in [numbers(0..1), numbers(0..1), numbers(0..2)] {
+        TREE.follow(&engine, &leaves, root_of(&leaves)).unwrap();
+        assert_eq!(TREE.leaves(&engine).unwrap(), leaves.len() as u64);
+    }
+}
+
+#[test]
 fn changed_records_are_detected_and_repaired() {
     let leaves = numbers(1..7);
     let node = |level: u8| [b"tree/node/", &[level][..], &[0; 8]].concat();

@@ -30,6 +30,7 @@ mod paths;
 mod progress;
 mod statements;
 
+use std::io::{self, Write};
 use std::process::ExitCode;
 
 pub use applications::Entry;
@@ -55,7 +56,8 @@ pub fn main() -> ExitCode {
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
         Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("zk-prove: {error}");
+            // `eprintln!` would panic on a full disk, and the exit code would no longer say whether a transaction took effect.
+            let _ = writeln!(io::stderr(), "zk-prove: {error}");
             match error.is_misuse() {
                 true => ExitCode::from(MISUSE),
                 false if error.took_effect() => ExitCode::from(TOOK_EFFECT),

@@ -31,15 +31,21 @@ mod template;
 /// An account of the local chain.
 const ACCOUNT: &str = "0x00000000000000000000000000000000000000b0";
 
-/// Runs `zk-prove` with the arguments in `command`, which are separated by blanks.
-fn zk_prove(directory: &Path, command: &str) -> Output {
-    Command::new(env!("CARGO_BIN_EXE_zk-prove"))
+/// Prepares `zk-prove` with the arguments in `command`, which are separated by blanks.
+fn command_in(directory: &Path, command: &str) -> Command {
+    let mut program = Command::new(env!("CARGO_BIN_EXE_zk-prove"));
+    program
         .args(command.split_whitespace())
         .current_dir(directory)
         .env("XDG_CACHE_HOME", directory.join("cache"))
-        .env_remove("ZK_PROVE_DIR")
-        .output()
-        .expect("the program was built for this test")
+        .env_remove("ZK_PROVE_DIR");
+    program
+}
+
+/// Runs the command of [`command_in`].
+fn zk_prove(directory: &Path, command: &str) -> Output {
+    let output = command_in(directory, command).output();
+    output.expect("the program was built for this test")
 }
 
 /// Runs a command that must succeed, and returns its standard output.

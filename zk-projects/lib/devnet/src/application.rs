@@ -7,7 +7,7 @@ use program::CheckedKeyCache;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use crate::{DemoReport, Devnet, Result};
+use crate::{DemoReport, Devnet, Result, files};
 
 /// The commands of an application.
 pub trait Application: Sync {
@@ -53,13 +53,17 @@ impl Report {
         })
     }
 
-    /// Creates a report that is a JSON document, with or without the option `--json`.
-    #[must_use]
-    pub fn document(json: Zeroizing<String>) -> Self {
-        Self {
+    /// Creates a report that is a JSON document with secrets, with or without the option `--json`.
+    ///
+    /// # Errors
+    ///
+    /// If standard output is a file that other users may read.
+    pub fn secret_document(json: Zeroizing<String>) -> Result<Self> {
+        files::refuse_exposed_output()?;
+        Ok(Self {
             text: json.clone(),
             json,
             took_effect: false,
-        }
+        })
     }
 }

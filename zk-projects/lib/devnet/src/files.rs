@@ -3,6 +3,7 @@
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write};
+use std::os::fd::AsFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -45,17 +46,33 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
     Ok(Zeroizing::new(text.to_owned()))
 }
 
-/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
+/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files. The user's
+/// primary group may write to it, because many systems give each user a group and the umask 002.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     let found = created
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
-    match found.uid() == rustix::process::geteuid().as_raw() && found.mode() & 0o002 == 0 {
+    let others_write = match found.gid() == rustix::process::getegid().as_raw() {
+        true => 0o002,
+        false => 0o022,
+    };
+    match found.uid() == rustix::process::geteuid().as_raw() && found.mode() & others_write == 0 {
         true => Ok(()),
         false => Err(Error::file(path)(
-            "the directory belongs to another user, or all users may write to it: choose a directory of your own with --dir",
+            "the directory belongs to another user, or other users may write to it: choose a directory of your own",
         )),
+    }
+}
+
+/// Refuses a standard output that is a file which other users may read.
+pub(crate) fn refuse_exposed_output() -> Result<()> {
+    let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
+    match output.is_file() && output.mode() & 0o044 != 0 {
+        true => Err(Error::new(
+            "the output contains secrets, and other users may read the file to which it is redirected: use a pipe, or remove the file and run `umask 077` first",
+        )),
+        false => Ok(()),
     }
 }
 
@@ -64,7 +81,7 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
     let path = directory.join(name);
     if path.is_symlink() {
         return Err(Error::file(&path)(
-            "links are not followed: remove this link, or choose another directory with --dir",
+            "links are not followed: remove this link, or choose another directory",
         ));
     }
     if path.is_dir() {

@@ -2,14 +2,17 @@
 //!
 //! ```text
 //! DIR/NAME              an application's store, unless it was moved
-//! DIR/stores.json       NAME -> current location, for stores that were moved
+//! DIR/stores.json       NAME -> current location (an absolute path or an address), for stores that were moved
 //! DIR/world-id          a random number that marks this devnet's stores in other locations
 //! STORE/NAME            a store that was moved to STORE, a directory or a cluster's namespace
 //! ```
 //!
 //! A location outside the devnet's directory is used only if it is empty or has this devnet's mark, because a tree with events of two
 //! chains would be useless. Existing data is copied to the new location first. Until the copy is complete, the mark begins with `moving`,
-//! so that an interrupted copy is repeated.
+//! so that an interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its recorded location, the only
+//! other location that is accepted is one with the mark, such as the same directory after it was renamed.
+//!
+//! A store's directory and its parent must belong to the user and contain no links, because the engine follows links when it writes.
 //!
 //! The lock of the devnet's directory allows one writer at a time.
 
@@ -51,31 +54,44 @@ impl Stores {
 
     /// Opens the store of an application. If the user chose another location, copies the store there first.
     pub(crate) fn open(&self, name: &str) -> Result<Box<dyn Engine>> {
-        let own = Location::Directory(files::entry(&self.directory, name)?);
         let mut places = self.places()?;
-        let recorded = places.get(name).map(|text| text.parse()).transpose();
-        let recorded = recorded.map_err(|_| self.damaged())?;
-        let current = recorded.clone().unwrap_or_else(|| own.clone());
-        let wanted = match &self.wanted {
-            Some(store) => store.join(name)?,
-            None => current.clone(),
+        let source = match places.get(name) {
+            Some(text) => self.find(&text.parse().map_err(|_| self.damaged())?)?,
+            None => {
+                let own = checked(&Location::Directory(self.directory.join(name)))?;
+                Some((own.open()?, own))
+            }
         };
-        if wanted == current {
-            let engine = wanted.open()?;
-            let is_ours = match recorded {
-                None => true,
-                Some(_) => engine.get(MARK)?.as_deref() == Some(self.id()?.as_bytes()),
-            };
-            return match is_ours {
-                true => Ok(engine),
-                false => Err(self.taken(&wanted, &current)),
-            };
-        }
-        let engine = self.copy(&current, &wanted)?;
+        let missing = || self.missing(name, &places[name]);
+        let Some(store) = &self.wanted else {
+            return Ok(source.ok_or_else(missing)?.0);
+        };
+        let wanted = checked(&store.join(name)?)?;
+        let (engine, old) = match source {
+            Some((engine, current)) if current == wanted => return Ok(engine),
+            Some((old, current)) => (self.copy(&*old, &current, &wanted)?, Some(old)),
+            None => (self.find(&wanted)?.ok_or_else(missing)?.0, None),
+        };
         places.insert(name.to_owned(), wanted.to_string());
         let text = serde_json::to_vec_pretty(&places).expect("names and addresses are texts");
         files::write(&self.directory.join(PLACES), &text)?;
+        if let Some(old) = old {
+            let mut batch = Batch::new();
+            batch.delete(MARK);
+            old.write(&batch)?;
+        }
         Ok(engine)
+    }
+
+    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the result of [`checked`].
+    fn find(&self, location: &Location) -> Result<Option<(Box<dyn Engine>, Location)>> {
+        if matches!(location, Location::Directory(path) if !path.exists()) {
+            return Ok(None);
+        }
+        let location = checked(location)?;
+        let engine = location.open()?;
+        let is_ours = engine.get(MARK)?.as_deref() == Some(self.id()?.as_bytes());
+        Ok(is_ours.then_some((engine, location)))
     }
 
     fn places(&self) -> Result<BTreeMap<String, String>> {
@@ -103,6 +119,14 @@ impl Stores {
         )
     }
 
+    fn missing(&self, name: &str, recorded: &str) -> Error {
+        let places = self.directory.join(PLACES);
+        Error::new(format_args!(
+            "the store is no longer in {recorded}: restore it, or pass its new location with --store. If it is lost, remove the entry `{name}` from {}",
+            places.display()
+        ))
+    }
+
     fn taken(&self, store: &Location, current: &Location) -> Error {
         let directory = self.directory.display();
         Error::new(format_args!(
@@ -110,44 +134,61 @@ impl Stores {
         ))
     }
 
-    /// Copies the data in `current` to `wanted`, and marks the copy as part of this devnet.
-    fn copy(&self, current: &Location, wanted: &Location) -> Result<Box<dyn Engine>> {
+    /// Copies the data of `source`, the store in `current`, to `wanted`, and marks the copy as part of this devnet.
+    fn copy(
+        &self,
+        source: &dyn Engine,
+        current: &Location,
+        wanted: &Location,
+    ) -> Result<Box<dyn Engine>> {
         let id = self.id()?;
         let moving = [MOVING, id.as_bytes()].concat();
         let (target, found) = wanted.open_marked(MARK, &moving)?;
         if found.is_none_or(|found| found != moving) {
             return Err(self.taken(wanted, current));
         }
-        let is_made = match current {
-            Location::Directory(path) => path.exists(),
-            Location::Cluster(_) => true,
-        };
-        if is_made {
-            let source = current.open()?;
-            let mut batch = Batch::new();
-            let mut bytes = 0;
-            for pair in source.scan(&KeyRange::all(), Direction::Forward) {
-                let (key, value) = pair?;
-                if key == MARK {
-                    continue;
-                }
-                bytes += key.len() + value.len();
-                batch.put(key, value);
-                if batch.len() >= COPY_PAIRS || bytes >= COPY_BYTES {
-                    target.write(&batch)?;
-                    batch.clear();
-                    bytes = 0;
-                }
+        let mut batch = Batch::new();
+        let mut bytes = 0;
+        for pair in source.scan(&KeyRange::all(), Direction::Forward) {
+            let (key, value) = pair?;
+            if key == MARK {
+                continue;
             }
-            target.write(&batch)?;
+            bytes += key.len() + value.len();
+            batch.put(key, value);
+            if batch.len() >= COPY_PAIRS || bytes >= COPY_BYTES {
+                target.write(&batch)?;
+                batch.clear();
+                bytes = 0;
+            }
         }
+        target.write(&batch)?;
         target.put(MARK, id.as_bytes())?;
         Ok(target)
     }
 }
 
+/// Returns `location` with an absolute path, and creates its directory. Refuses a directory in which another user could place a link.
+fn checked(location: &Location) -> Result<Location> {
+    let Location::Directory(path) = location else {
+        return Ok(location.clone());
+    };
+    let path = std::path::absolute(path).map_err(Error::file(path))?;
+    let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
+        return Err(Error::file(&path)("expected the directory of a store"));
+    };
+    files::create_own_directory(parent)?;
+    let parent = parent.canonicalize().map_err(Error::file(parent))?;
+    let path = files::entry(&parent, name)?;
+    files::create_own_directory(&path)?;
+    Ok(Location::Directory(path))
+}
+
 #[cfg(test)]
 mod tests {
+    use std::fs::{self, Permissions};
+    use std::os::unix::fs::{PermissionsExt, symlink};
+
     use super::*;
 
     fn at(path: &Path) -> Option<Location> {
@@ -181,6 +222,48 @@ mod tests {
             back.contains("contains other data"),
             "the devnet's own directory contains an older copy: {back}"
         );
+    }
+
+    #[test]
+    fn store_in_which_another_user_could_place_a_link_is_refused() {
+        let [devnet, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(devnet.path(), wanted).open("app").map(drop);
+        let (note, store) = (devnet.path().join("note"), elsewhere.path().join("app"));
+        fs::write(&note, "one ether").unwrap();
+        fs::create_dir(&store).unwrap();
+        // The first round checks a new location, the second a recorded one.
+        for wanted in [at(elsewhere.path()), None] {
+            let refusal = || open(wanted.clone()).unwrap_err().to_string();
+            symlink(&note, store.join("KEYPROOF.tmp")).unwrap();
+            assert!(refusal().contains("links are not followed"));
+            fs::remove_file(store.join("KEYPROOF.tmp")).unwrap();
+            for directory in [elsewhere.path(), &store] {
+                fs::set_permissions(directory, Permissions::from_mode(0o777)).unwrap();
+                assert!(refusal().contains("a directory of your own"));
+                fs::set_permissions(directory, Permissions::from_mode(0o700)).unwrap();
+            }
+            open(wanted).unwrap();
+        }
+        assert_eq!(fs::read(note).unwrap(), b"one ether");
+    }
+
+    #[test]
+    fn missing_store_is_replaced_only_by_its_current_copy() {
+        let [devnet, disk] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(devnet.path(), wanted).open("app");
+        let [old, current, renamed, empty] =
+            ["old", "current", "renamed", "empty"].map(|name| disk.path().join(name));
+        open(at(&old)).unwrap().put(b"a", b"old").unwrap();
+        open(at(&current)).unwrap().put(b"a", b"new").unwrap();
+        fs::rename(&current, &renamed).unwrap();
+        for wanted in [None, at(&empty), at(&old), at(&current), at(&empty)] {
+            let error = open(wanted).err().unwrap().to_string();
+            assert!(error.contains("no longer in"), "{error}");
+        }
+        for wanted in [at(&renamed), None] {
+            let engine = open(wanted).unwrap();
+            assert_eq!(&engine.get(b"a").unwrap().unwrap()[..], b"new");
+        }
     }
 
     #[test]

@@ -96,6 +96,36 @@ fn leaf_that_an_intruder_stores_never_enters_the_root() {
 }
 
 #[test]
+fn members_are_kept_if_the_chain_drops_their_root_and_brings_it_back() {
+    let [ann, ben, cy, dan] = [1, 2, 3, 4].map(|seed| member(seed).leaf());
+    let engine = LimitedEngine::new(usize::MAX);
+    let at = |root| Group::at_root(engine.clone(), root);
+    let first = Group::new(engine.clone()).add(&[ann]).unwrap();
+    let second = at(first).add(&[ben, 7.into()]).unwrap();
+    let dropped = at(second).add(&[cy]).unwrap();
+    let rival = at(first).add(&[dan]).unwrap();
+    for (root, leaves, seed) in [(dropped, 4, 3), (rival, 2, 4)] {
+        assert_eq!(at(root).leaves().unwrap(), leaves);
+        let (public, _) = at(root).prepare_signal(&member(seed), ann, ann).unwrap();
+        assert_eq!(public.root, root);
+        at(root).add(&[8.into()]).unwrap();
+    }
+}
+
+#[test]
+fn lost_leaves_are_replaced_only_by_the_same_list() {
+    let [ann, ben, cy] = [1, 2, 3].map(|seed| member(seed).leaf());
+    let root = Group::new(MemoryEngine::new()).add(&[ann, ben]).unwrap();
+    let mut group = Group::at_root(MemoryEngine::new(), root);
+    assert_eq!(group.leaves().unwrap(), 0);
+    for wrong in [&[ann][..], &[ben, ann], &[ann, ben, cy]] {
+        assert!(matches!(group.add(wrong), Err(GroupError::LeavesLost)));
+    }
+    assert_eq!(group.add(&[ann, ben]).unwrap(), root);
+    assert_eq!(group.members().unwrap(), 2);
+}
+
+#[test]
 fn repeated_leaves_and_values_do_not_count_as_members() {
     let mut group = Group::new(MemoryEngine::new());
     for _ in 0..2 {

@@ -69,6 +69,8 @@ impl Scene {
             contract: challenge.contract,
             action,
             session: challenge.session,
+            nonce: Some(nonce),
+            latest_expiry_s: EXPIRY_S,
         };
         let (public, private) = ANN.login(&intent, &challenge).unwrap();
         FIXTURE.prove(&public, &private)

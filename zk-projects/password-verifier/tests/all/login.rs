@@ -23,6 +23,8 @@ const INTENT: Intent = Intent {
     contract: [0; 20],
     action: Action::Login(ACTION),
     session: SESSION,
+    nonce: None,
+    latest_expiry_s: NOW + MAX_OPEN_S,
 };
 
 fn secrets(
@@ -161,27 +163,42 @@ fn two_servers_with_one_store_accept_a_name_and_a_proof_once() {
 fn client_answers_only_the_challenge_that_it_asked_for() {
     let ann = Secrets::derive("mail", "ann", b"secret", None, &[0; 16], Cost::MINIMUM).unwrap();
     type Change = fn(&mut Challenge);
-    let changes: [(&str, Change); 5] = [
+    let changes: [(&str, Change); 7] = [
         ("user", |other| other.user = user_word("mail", "ben")),
         ("chain", |other| other.chain_id = 1),
         ("contract", |other| other.contract = [9; 20]),
         ("action", |other| other.action = Action::Change(9.into())),
         ("session", |other| other.session = [9; 32]),
+        ("nonce", |other| other.nonce += 1),
+        ("expiry", |other| other.expiry_s += 1),
     ];
+    let intent = Intent {
+        contract: [1; 20],
+        nonce: Some(4),
+        ..INTENT
+    };
+    let wanted = Challenge {
+        chain_id: 0,
+        contract: intent.contract,
+        user: user_word("mail", "ann"),
+        nonce: 4,
+        expiry_s: intent.latest_expiry_s,
+        action: intent.action,
+        session: SESSION,
+    };
+    ann.login(&intent, &wanted).unwrap();
     for (part, change) in changes {
-        let mut challenge = Challenge {
-            chain_id: 0,
-            contract: [0; 20],
-            user: user_word("mail", "ann"),
-            nonce: 0,
-            expiry_s: NOW,
-            action: INTENT.action,
-            session: SESSION,
-        };
+        let mut challenge = wanted.clone();
         change(&mut challenge);
-        let outcome = ann.login(&INTENT, &challenge).map(drop);
+        let outcome = ann.login(&intent, &challenge).map(drop);
         assert_eq!(outcome, Err(ClientError::OtherChallenge(part)));
     }
+    let any_nonce = Intent {
+        nonce: None,
+        ..intent
+    };
+    let outcome = ann.login(&any_nonce, &wanted).map(drop);
+    assert_eq!(outcome, Err(ClientError::OtherChallenge("nonce")));
 }
 
 #[test]

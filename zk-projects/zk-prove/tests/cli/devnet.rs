@@ -108,16 +108,55 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
 #[test]
 fn failure_after_the_transaction_has_its_own_exit_code() {
     let place = TempDir::new().unwrap();
-    let output = Command::new(env!("CARGO_BIN_EXE_zk-prove"))
-        .args(["mixer", "deposit", "--note", "note", "--dir", "zk-devnet"])
-        .current_dir(place.path())
-        .env("XDG_CACHE_HOME", place.path().join("cache"))
-        .stdout(fs::File::create("/dev/full").unwrap())
-        .output()
-        .unwrap();
+    let full = || fs::File::create("/dev/full").unwrap();
+    let mut deposit = command_in(place.path(), "mixer deposit --note first");
+    let output = deposit.stdout(full()).output().unwrap();
     let said = String::from_utf8(output.stderr).unwrap();
     assert!(said.contains("the transaction took effect"), "{said}");
     assert_eq!(output.status.code(), Some(3));
+    let mut deposit = command_in(place.path(), "mixer deposit --note second");
+    let status = deposit.stdout(full()).stderr(full()).status().unwrap();
+    assert_eq!(status.code(), Some(3), "the error cannot be printed");
+}
+
+#[test]
+fn secrets_are_not_printed_to_a_file_that_others_can_read() {
+    let place = TempDir::new().unwrap();
+    let (at, path) = (place.path(), place.path().join("input.json"));
+    done(at, "mixer deposit --note note");
+    for (mode, is_written) in [(0o644, false), (0o600, true)] {
+        let file = fs::File::create(&path).unwrap();
+        file.set_permissions(fs::Permissions::from_mode(mode))
+            .unwrap();
+        let mut input = command_in(at, &format!("mixer input --note note --to {ACCOUNT}"));
+        let output = input.stdout(file).output().unwrap();
+        assert_eq!(output.status.success(), is_written);
+        assert_eq!(fs::read(&path).unwrap().is_empty(), !is_written);
+    }
+}
+
+#[test]
+fn login_works_after_changes_of_registration_clock_and_working_directory() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    write_private(&at.join("password"), "correct horse");
+    let register = |user| {
+        let options = "--no-key --password-file password --store data";
+        done(at, &format!("password register --user {user} {options}"));
+        fs::read_to_string(at.join(CHAIN)).unwrap()
+    };
+    let without_ann = register("ben");
+    let mut with_ann = json(&register("ann"));
+    // The chain drops Ann's registration, she registers again, and then her first transaction wins.
+    fs::write(at.join(CHAIN), without_ann).unwrap();
+    register("ann");
+    // An earlier command ran while the clock was an hour ahead.
+    with_ann["timestamp"] = (with_ann["timestamp"].as_u64().unwrap() + 3600).into();
+    fs::write(at.join(CHAIN), with_ann.to_string()).unwrap();
+    let elsewhere = at.join("elsewhere");
+    fs::create_dir(&elsewhere).unwrap();
+    let login = "password login --user ann --password-file ../password --dir ../zk-devnet";
+    done(&elsewhere, login);
 }
 
 #[test]

@@ -1,0 +1,68 @@
+//! The leaves that each published root has added. These records are never deleted: a reorganisation of the chain can drop a root and
+//! bring it back later, and the chain does not contain the leaves.
+//!
+//! ```text
+//! merkle/parent/ROOT               the root before the leaves were added, 32 bytes
+//! merkle/added/ROOT PARENT PIECE   leaves, 32 bytes each          PIECE is a counter, 8 bytes
+//! ```
+
+use std::collections::BTreeSet;
+
+use ark_bn254::Fr;
+use storage::{Direction, Engine, KeyRange};
+use zk_store::{StoreError, number_bytes, read_number};
+
+/// Maximum number of leaves in one record, which then stays within the limits of every storage engine.
+const PIECE: usize = 1 << 12;
+
+/// Records that appending `leaves` to the tree with the root `parent` gives the root `root`.
+pub(crate) fn record(
+    engine: &impl Engine,
+    parent: Fr,
+    leaves: &[Fr],
+    root: Fr,
+) -> Result<(), StoreError> {
+    for (index, piece) in (0_u64..).zip(leaves.chunks(PIECE)) {
+        let key = [&added_key(root, parent)[..], &index.to_be_bytes()].concat();
+        let value: Vec<u8> = piece.iter().copied().flat_map(number_bytes).collect();
+        engine.put(&key, &value)?;
+    }
+    Ok(engine.put(&parent_key(root), &number_bytes(parent))?)
+}
+
+/// Returns the earliest recorded root before `root`, and the leaves that were added since. The caller must verify them.
+pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), StoreError> {
+    let mut reversed = Vec::new();
+    // An attacker can store a cycle of parents.
+    let mut seen = BTreeSet::new();
+    while seen.insert(root) {
+        let key = parent_key(root);
+        let Some(parent) = engine.get(&key)? else {
+            break;
+        };
+        let parent = read_number(&parent).ok_or_else(|| StoreError::damaged(&key))?;
+        let pieces = KeyRange::prefix(&added_key(root, parent));
+        for piece in engine.scan(&pieces, Direction::Reverse) {
+            let (key, value) = piece?;
+            for leaf in value.rchunks(32) {
+                reversed.push(read_number(leaf).ok_or_else(|| StoreError::damaged(&key))?);
+            }
+        }
+        root = parent;
+    }
+    reversed.reverse();
+    Ok((root, reversed))
+}
+
+fn parent_key(root: Fr) -> Vec<u8> {
+    [b"merkle/parent/", &number_bytes(root)[..]].concat()
+}
+
+fn added_key(root: Fr, parent: Fr) -> Vec<u8> {
+    [
+        b"merkle/added/",
+        &number_bytes(root)[..],
+        &number_bytes(parent)[..],
+    ]
+    .concat()
+}
