@@ -2,13 +2,14 @@
 //! serves all reads that wait.
 //!
 //! ```text
-//!   waiting --ask--> asked --index--> ready --applied--> answered
+//!   waiting --ask, index--> ready --applied--> answered
 //! ```
 //!
 //! A step answers reads until their commands have read [`crate::Settings::apply_bytes`] in total. The next step answers the remaining reads, so that
 //! many reads do not delay heartbeats.
 //!
-//! A read that arrives while a question is open waits for the next question, because the answer may be older than the read.
+//! A read that arrives while a question is open waits for the next question, because the answer may be older than the read. If an answer is
+//! late, the server asks again, but still uses the late answer.
 //! [`Replica::read_stale`] does not wait.
 //!
 //! A read uses the current time, which is later than the time of the last applied entry. If it finds a key that has expired in between, it waits
@@ -40,6 +41,8 @@ enum Question {
 struct Waiting {
     client: Client,
     question: Question,
+    /// Id of the first question to the leader after the read arrived. The answer to this or any later question serves the read.
+    first_id: u64,
     given_up: Time,
     /// The steady time at which the read was first executed. A retry uses the same time, so that it does not have to wait for the removal of keys
     /// that have expired since then.
@@ -58,8 +61,6 @@ pub(crate) struct Reads {
     last_id: u64,
     waiting: Vec<Waiting>,
     asked: Option<Asked>,
-    /// Reads for which this server has asked the leader for the commit index, and has no answer yet.
-    asking: Vec<Waiting>,
     /// Reads for which the leader has returned a commit index. Each read waits until the entry at this index is applied.
     ready: Vec<(Index, Waiting)>,
     /// The earliest time at which this server can ask the leader for the commit index again.
@@ -73,7 +74,6 @@ impl Reads {
             last_id: boot << 40,
             waiting: Vec::new(),
             asked: None,
-            asking: Vec::new(),
             ready: Vec::new(),
             not_before: Time::ZERO,
         }
@@ -81,7 +81,7 @@ impl Reads {
 
     fn all(&self) -> impl Iterator<Item = &Waiting> {
         let ready = self.ready.iter().map(|(_, waiting)| waiting);
-        self.waiting.iter().chain(&self.asking).chain(ready)
+        self.waiting.iter().chain(ready)
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -109,13 +109,6 @@ impl Reads {
             asked.again = now;
         }
     }
-
-    /// Ignores the answer to the last question to the leader. The reads that waited for this answer wait for the next question.
-    fn withdraw(&mut self) {
-        self.asked = None;
-        self.asking.append(&mut self.waiting);
-        std::mem::swap(&mut self.asking, &mut self.waiting);
-    }
 }
 
 impl Replica {
@@ -134,6 +127,7 @@ impl Replica {
         self.reads.waiting.push(Waiting {
             client,
             question,
+            first_id: self.reads.last_id + 1,
             given_up: self.now.time + self.settings.give_up,
             executed_ms: None,
         });
@@ -154,20 +148,15 @@ impl Replica {
 
     pub(crate) fn question_answered(&mut self, read: ReadState) {
         let reads = &mut self.reads;
-        if reads.asked.take_if(|asked| asked.id == read.id).is_none() {
-            return;
-        }
+        let is_latest = reads.asked.take_if(|asked| asked.id == read.id).is_some();
         match read.index {
             Some(index) => {
-                let asking = std::mem::take(&mut reads.asking);
-                reads
-                    .ready
-                    .extend(asking.into_iter().map(|waiting| (index, waiting)));
+                let is_served = |waiting: &mut Waiting| waiting.first_id <= read.id;
+                let served = reads.waiting.extract_if(.., is_served);
+                reads.ready.extend(served.map(|waiting| (index, waiting)));
             }
-            None => {
-                reads.withdraw();
-                reads.not_before = self.now.time + self.settings.retry;
-            }
+            None if is_latest => reads.not_before = self.now.time + self.settings.retry,
+            None => {}
         }
     }
 
@@ -175,21 +164,13 @@ impl Replica {
     pub(crate) fn retry_reads(&mut self) -> Result<(), MachineError> {
         let now = self.now.time;
         self.refuse_to_lead();
-        if self
-            .reads
-            .asked
-            .as_ref()
-            .is_some_and(|asked| asked.again <= now)
-        {
-            self.reads.withdraw();
-        }
+        self.reads.asked.take_if(|asked| asked.again <= now);
         let may_ask = self.reads.asked.is_none() && self.reads.not_before <= now;
         if may_ask && !self.reads.waiting.is_empty() {
             self.reads.last_id += 1;
             let id = self.reads.last_id;
             let again = now + self.settings.retry;
             self.reads.asked = Some(Asked { id, again });
-            self.reads.asking = std::mem::take(&mut self.reads.waiting);
             self.drive(Input::Read { id })?;
         }
         self.answer_ready()?;
@@ -212,7 +193,6 @@ impl Replica {
         };
         let reads = &mut self.reads;
         reads.waiting.retain(&mut is_kept);
-        reads.asking.retain(&mut is_kept);
         reads.ready.retain(|(_, waiting)| is_kept(waiting));
     }
 
@@ -266,7 +246,6 @@ impl Replica {
         };
         let reads = &mut self.reads;
         reads.waiting.retain(&mut give_up);
-        reads.asking.retain(&mut give_up);
         reads.ready.retain(|(_, waiting)| give_up(waiting));
     }
 }

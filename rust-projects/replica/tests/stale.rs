@@ -2,6 +2,8 @@
 
 mod support;
 
+use std::time::Duration;
+
 use replica::Answer;
 use support::{Cluster, one};
 use wire::Reply;
@@ -66,5 +68,18 @@ fn stale_read_sees_earlier_writes_sent_to_the_same_server() {
         assert_eq!(cluster.answer(done), Some(one(Reply::Integer(count))));
         let seen = cluster.read_stale(follower, "GET count");
         assert_eq!(seen, Reply::bulk(count.to_string()));
+    }
+}
+
+#[test]
+fn linearizable_reads_succeed_on_a_slow_network() {
+    let mut cluster = Cluster::new(|settings| settings.retry = Duration::from_millis(50));
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.write(leader, "SET key value");
+    cluster.latency = Duration::from_millis(40);
+    let reads = [leader, follower].map(|node| cluster.read(node, "GET key"));
+    cluster.pass(1000);
+    for read in reads {
+        assert_eq!(cluster.answer(read), Some(one(Reply::bulk("value"))));
     }
 }

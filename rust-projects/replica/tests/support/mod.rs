@@ -24,6 +24,9 @@ pub(crate) struct Cluster {
     /// For servers with a fast monotonic clock, the time by which it is ahead of `now`.
     pub(crate) gained: BTreeMap<NodeId, Duration>,
     under_way: VecDeque<(NodeId, NodeId, PeerMessage)>,
+    /// Time that each message takes, and the messages that wait for it, each with the time of its arrival.
+    pub(crate) latency: Duration,
+    delayed: VecDeque<(Duration, (NodeId, NodeId, PeerMessage))>,
     answers: BTreeMap<Client, Answer>,
     /// The largest number of clients that got an answer in the same step.
     pub(crate) most_answers: usize,
@@ -91,6 +94,8 @@ impl Cluster {
             skews_ms: BTreeMap::new(),
             gained: BTreeMap::new(),
             under_way: VecDeque::new(),
+            latency: Duration::ZERO,
+            delayed: VecDeque::new(),
             answers: BTreeMap::new(),
             stopped: BTreeMap::new(),
             cut_off: BTreeSet::new(),
@@ -279,8 +284,16 @@ impl Cluster {
         self.snapshots += 1;
     }
 
+    fn next_message(&mut self) -> Option<(NodeId, NodeId, PeerMessage)> {
+        let now = self.now.time;
+        let sent = self.under_way.drain(..);
+        self.delayed
+            .extend(sent.map(|sent| (now + self.latency, sent)));
+        Some(self.delayed.pop_front_if(|(at, _)| *at <= now)?.1)
+    }
+
     fn deliver(&mut self) {
-        while let Some((from, to, message)) = self.under_way.pop_front() {
+        while let Some((from, to, message)) = self.next_message() {
             if !self.cut_off.contains(&from) && !self.cut_off.contains(&to) {
                 self.arrive(from, to, message);
             }
