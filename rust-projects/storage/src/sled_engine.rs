@@ -97,6 +97,12 @@ impl SledEngine {
 fn open_tree(dir: &Path) -> Result<sled::Db> {
     // sled would create a directory that other users can read.
     RealFs.create_dir_all(&dir.join("sled"))?;
+    // After an interrupted start, sled would take this incomplete file for its newest snapshot.
+    for path in RealFs.list(&dir.join("sled"))? {
+        if path.extension() == Some("generating".as_ref()) {
+            RealFs.remove(&path)?;
+        }
+    }
     let deadline = Instant::now() + Duration::from_secs(10);
     loop {
         match sled::Config::new().path(dir.join("sled")).open() {
@@ -349,6 +355,16 @@ mod tests {
 
     use super::*;
     use crate::file::fault::{Fault, FaultFs, Operation};
+
+    #[test]
+    fn sled_opens_after_an_interrupted_start() {
+        let dir = tempfile::tempdir().unwrap();
+        let open = || SledEngine::open(dir.path(), SyncPolicy::Always).unwrap();
+        open().put(b"key", b"value").unwrap();
+        let incomplete = dir.path().join("sled/snap.0000000000000100.generating");
+        std::fs::write(incomplete, "").unwrap();
+        assert_eq!(open().get(b"key").unwrap().unwrap(), "value");
+    }
 
     #[test]
     fn flush_syncs_the_log_and_each_blob_once() {
