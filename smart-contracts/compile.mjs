@@ -1,4 +1,5 @@
-// Compiles contracts/ into a directory: `node compile.mjs DIRECTORY`. `cargo xtask sol` calls it; out/ is what it wrote.
+// Compiles contracts/ into a directory: `node compile.mjs DIRECTORY [PROJECT]`. `cargo xtask sol` calls it; out/ is what it wrote.
+// PROJECT is the directory that contains contracts/, for projects of `zk-prove new`. Default: the directory of this file.
 //
 // Each contract becomes NAME.json with its interface and code. manifest.json holds the hash of every source (this file included) and
 // of every output, so that a test without Node sees when one of them changed.
@@ -21,7 +22,7 @@ const settings = {
   evmVersion: "cancun",
   // No hash of sources and paths in the code: it depends on nothing but the program.
   metadata: { bytecodeHash: "none", appendCBOR: false },
-  outputSelection: { "*": { "*": ["abi", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
+  outputSelection: { "*": { "*": ["abi", "userdoc", "evm.bytecode.object", "evm.deployedBytecode.object"] } },
 };
 
 const sha256 = (text) => createHash("sha256").update(text).digest("hex");
@@ -30,11 +31,12 @@ if (!solc.version().startsWith(`${VERSION}+`)) {
   throw new Error(`solc ${solc.version()} is installed, ${VERSION} is wanted: npm ci`);
 }
 const out = process.argv[2];
-const names = readdirSync(join(here, "contracts"), { recursive: true })
+const project = process.argv[3] ?? here;
+const names = readdirSync(join(project, "contracts"), { recursive: true })
   .map((name) => name.replaceAll("\\", "/"))
   .filter((name) => name.endsWith(".sol"))
   .sort();
-const read = (name) => readFileSync(join(here, name), "utf8");
+const read = (name) => readFileSync(join(name === "compile.mjs" ? here : project, name), "utf8");
 const sources = Object.fromEntries(names.map((name) => [`contracts/${name}`, { content: read(`contracts/${name}`) }]));
 const result = JSON.parse(solc.compile(JSON.stringify({ language: "Solidity", sources, settings })));
 const complaints = (result.errors ?? []).map((error) => error.formattedMessage);
@@ -48,11 +50,14 @@ for (const name of ["compile.mjs", ...Object.keys(sources)]) {
   manifest.sources[name] = sha256(read(name));
 }
 const contracts = Object.values(result.contracts).flatMap(Object.entries);
-for (const [name, { abi, evm }] of contracts.sort(([a], [b]) => (a < b ? -1 : 1))) {
+for (const [name, { abi, userdoc, evm }] of contracts.sort(([a], [b]) => (a < b ? -1 : 1))) {
   const [creation, runtime] = [evm.bytecode.object, evm.deployedBytecode.object];
   if (creation === "" || abi.length === 0) continue; // an interface, an abstract contract, a library of internal functions
   if (runtime.length / 2 > SIZE_LIMIT) throw new Error(`${name} has ${runtime.length / 2} bytes of code, the limit is ${SIZE_LIMIT}`);
-  const text = `${JSON.stringify({ contract: name, abi, creation: `0x${creation}` }, null, 1)}\n`;
+  // The signature of each error with its documentation, so that a program can explain a revert.
+  const signatures = abi.filter(({ type }) => type === "error").map(({ name, inputs }) => `${name}(${inputs.map(({ type }) => type)})`);
+  const errors = Object.fromEntries(signatures.map((signature) => [signature, userdoc.errors?.[signature]?.[0].notice ?? ""]));
+  const text = `${JSON.stringify({ contract: name, abi, errors, creation: `0x${creation}` }, null, 1)}\n`;
   writeFileSync(join(out, `${name}.json`), text);
   manifest.outputs[`${name}.json`] = sha256(text);
 }

@@ -84,6 +84,9 @@ pub enum KeyDirectoryError {
     /// The directory has no complete key.
     #[error("there are no keys in {}: create them first (`setup`), or choose another directory", .0.display())]
     NoKeys(PathBuf),
+    /// The path names a file.
+    #[error("{} is a file: pass the directory that `setup` created", .0.display())]
+    NotADirectory(PathBuf),
     /// A file exists already.
     #[error("{path} exists and is not overwritten, because proofs and contracts may depend on it", path = .0.display())]
     Exists(PathBuf),
@@ -96,7 +99,7 @@ pub enum KeyDirectoryError {
         source: InvalidFile,
     },
     /// The key belongs to another statement, or to an earlier version of the circuit.
-    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected})", path.display())]
+    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected}). Pass the keys of this circuit, or create new ones with `zk-prove setup`", path.display())]
     Differs {
         /// The file.
         path: PathBuf,
@@ -181,8 +184,7 @@ impl KeyDirectory {
     ) -> Result<Manifest, KeyDirectoryError> {
         self.refuse_existing()?;
         let path = self.zkey_path(&circuit.name);
-        key.check().map_err(invalid(&path))?;
-        check_fits(key, &circuit.r1cs, &path)?;
+        circuit.check_key(key, &path)?;
         fs::create_dir_all(&self.directory).map_err(failed(&self.directory))?;
         let mut bytes = Vec::new();
         zkey::write(key, &mut bytes).map_err(failed(&path))?;
@@ -269,6 +271,9 @@ impl KeyDirectory {
         let path = self.manifest_path();
         let bytes = fs::read(&path).map_err(|source| match source.kind() {
             io::ErrorKind::NotFound => KeyDirectoryError::NoKeys(self.directory.clone()),
+            io::ErrorKind::NotADirectory => {
+                KeyDirectoryError::NotADirectory(self.directory.clone())
+            }
             _ => failed(&path)(source),
         })?;
         let manifest: Manifest = json::read_document("manifest", &bytes).map_err(invalid(&path))?;
@@ -289,6 +294,18 @@ fn list(inputs: &[ManifestInput]) -> String {
         .map(|input| format!("{} ({})", input.name, input.range))
         .collect();
     inputs.join(", ")
+}
+
+impl Circuit {
+    /// Checks that a key was created for these constraints, as far as the key shows them. `path` is the key's file, for errors.
+    ///
+    /// # Errors
+    ///
+    /// [`KeyDirectoryError::Differs`], [`KeyDirectoryError::Invalid`].
+    pub fn check_key(&self, key: &ProvingKey, path: &Path) -> Result<(), KeyDirectoryError> {
+        key.check().map_err(invalid(path))?;
+        check_fits(key, &self.r1cs, path)
+    }
 }
 
 /// Checks that the matrices A and B of a key are those of the constraints.

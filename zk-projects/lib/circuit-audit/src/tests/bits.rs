@@ -41,8 +41,8 @@ fn comparison_that_needs_254_bits_is_not_proved_unique() {
 fn digits_with_one_unconstrained_bit_have_a_second_witness() {
     let mut circuit = Circuit::new(&[], &[6]);
     let bits = circuit.bits(&wire(1), 3);
-    for boolean in 0..3 {
-        assert!(free(&circuit.without(boolean).audit()).contains(&bits[boolean]));
+    for (boolean, bit) in bits.iter().enumerate() {
+        assert!(free(&circuit.without(boolean).audit()).contains(bit));
     }
     let sum = 3;
     assert_eq!(free(&circuit.without(sum).audit()), bits);
