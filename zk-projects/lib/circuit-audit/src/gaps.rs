@@ -99,9 +99,12 @@ impl Gaps {
     }
 }
 
-/// Returns the number of undecided wires of a relation, where the bits of a wide decomposition count as one, and whether its only
-/// undecided wire is the result of another product. That product may still decide the wire.
-fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool) {
+/// Returns the rank of a relation as a cause; the least comes first. It consists of:
+///
+/// 1. the number of undecided wires, where the bits of a wide decomposition count as one;
+/// 2. whether the only undecided wire is the result of another product, which may still decide it;
+/// 3. whether the relation is `a * b = 0`, which is usually an assertion about wires that are computed elsewhere.
+fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool, bool) {
     let system = spread.system;
     let open = wide_bits(spread, index).map_or(spread.open_wires(index), |_| 1);
     let is_result = |wire: u32| {
@@ -112,10 +115,8 @@ fn distance(spread: &Spread<'_>, index: u32) -> (usize, bool) {
     };
     let is_open_result = |(wire, _): &(u32, _)| !spread.unique.is_known(*wire) && is_result(*wire);
     let relation = &system.relations[index as usize];
-    (
-        open,
-        open == 1 && relation.wires().iter().any(is_open_result),
-    )
+    let may_follow = open == 1 && relation.wires().iter().any(is_open_result);
+    (open, may_follow, relation.parts().2.is_empty())
 }
 
 /// Returns the bits of a wide decomposition if they are the only undecided wires of the relation.
