@@ -73,12 +73,7 @@ async function compileFile(file) {
       fs.writeFileSync(file, JSON.stringify(program) + '\n');
       console.log(`wrote ${file}`);
     } catch (error) {
-      console.error(`cannot compile ${source}: ${error.message}`);
-      for (const { file, message, secondaries } of error.diagnostics ?? []) {
-        const isKnown = secondaries?.length && fs.existsSync(file);
-        const where = isKnown ? place(file, fs.readFileSync(file), secondaries[0].start) : file;
-        console.error(`${where}: ${[message, ...(secondaries ?? []).map((note) => note.message)].filter(Boolean).join(': ')}`);
-      }
+      console.error(`cannot compile ${source}:\n${error.message}`);
       process.exit(1);
     }
   }

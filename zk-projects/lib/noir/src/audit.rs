@@ -23,14 +23,8 @@ pub struct Hint {
     pub function: String,
     /// The source line of the call, such as `src/main.nr:7`.
     pub location: String,
-}
-
-impl Hint {
-    /// Returns whether the compiler inserted the call, for example for a division or a comparison. It also inserts the checks.
-    #[must_use]
-    pub fn is_from_compiler(&self) -> bool {
-        self.function.starts_with("directive_")
-    }
+    /// Whether the call belongs to Noir's compiler or standard library, for example for a division. They also add its assertions.
+    pub built_in: bool,
 }
 
 /// The conclusion of an audit.
@@ -140,6 +134,8 @@ impl NoirProgram {
         Hint {
             function: function.function_name.clone(),
             location: self.artifact.sources.location(place),
+            built_in: function.function_name.starts_with("directive_")
+                || self.artifact.sources.is_in_library(place),
         }
     }
 }

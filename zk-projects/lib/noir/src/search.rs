@@ -53,11 +53,11 @@ pub enum SearchEnd {
     Stopped,
 }
 
-/// Searches the calls in `main`. The hints of the program's author come first, and then those of the compiler.
+/// Searches the calls in `main`. The hints of the program's author come first, and then those of Noir itself.
 pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAnswer, SearchEnd> {
     let hints = noir.hints.iter().copied();
     let mut places: Vec<_> = hints.filter(|place| place.function == 0).collect();
-    places.sort_by_cached_key(|place| noir.hint(*place).is_from_compiler());
+    places.sort_by_cached_key(|place| noir.hint(*place).built_in);
     let mut search = Search {
         noir,
         machine: Machine {

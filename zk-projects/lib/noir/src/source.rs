@@ -10,6 +10,9 @@ use serde_json::Value;
 
 use crate::artifact::MAX_INFLATED;
 
+/// The beginning of the paths in Noir's standard library.
+const LIBRARY: &str = "std/";
+
 /// The position of an opcode in a program. Function 0 is `main`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Place {
@@ -92,8 +95,19 @@ impl Sources {
         calls.find_map(|Frame { value, .. }| {
             let file = self.files.get(&value.file)?;
             let line = 1 + file.breaks.partition_point(|at| *at < value.span.start);
-            (!file.path.starts_with("std/")).then(|| format!("{}:{line}", file.path))
+            (!file.path.starts_with(LIBRARY)).then(|| format!("{}:{line}", file.path))
         })
+    }
+
+    /// Returns whether an opcode comes from Noir's standard library.
+    pub(crate) fn is_in_library(&self, place: Place) -> bool {
+        let path = || {
+            let symbols = self.functions.get(place.function)?;
+            let frame = *symbols.acir_locations.get(&place.opcode)?;
+            let frame = symbols.location_tree.locations.get(frame)?;
+            Some(&self.files.get(&frame.value.file)?.path)
+        };
+        path().is_some_and(|path| path.starts_with(LIBRARY))
     }
 
     /// Returns the source line of an opcode, or its number if the line is unknown.

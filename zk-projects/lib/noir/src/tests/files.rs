@@ -63,12 +63,12 @@ fn abi_must_match_the_bytecode() {
     ];
     for (pointer, value) in edits {
         let result = edited("age", |artifact| {
-            *artifact["abi"].pointer_mut(pointer).unwrap() = value
+            *artifact["abi"].pointer_mut(pointer).unwrap() = value;
         });
         assert!(matches!(result, Err(NoirError::Malformed(_))), "{pointer}");
     }
     let result = edited("age", |artifact| {
-        artifact["abi"]["parameters"][0]["visibility"] = json!("databus")
+        artifact["abi"]["parameters"][0]["visibility"] = json!("databus");
     });
     assert!(matches!(result, Err(NoirError::Unsupported { .. })));
 }
@@ -76,7 +76,7 @@ fn abi_must_match_the_bytecode() {
 #[test]
 fn opcode_numbers_replace_missing_debug_symbols() {
     let error = edited("ecdsa", |artifact| {
-        artifact["debug_symbols"] = json!("AAAA")
+        artifact["debug_symbols"] = json!("AAAA");
     });
     assert!(
         error

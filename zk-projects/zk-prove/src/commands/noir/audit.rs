@@ -133,7 +133,9 @@ fn list(items: &[String]) -> String {
 
 impl fmt::Display for Forgery<'_> {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Hint { function, location } = self.hint;
+        let Hint {
+            function, location, ..
+        } = self.hint;
         let (forged, honest) = (list(&self.forged_results), list(&self.honest_results));
         writeln!(
             out,
@@ -154,7 +156,7 @@ impl fmt::Display for Forgery<'_> {
         {
             match honest.as_ref().filter(|honest| *honest != forged) {
                 Some(honest) => {
-                    writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?
+                    writeln!(out, "  {name} = {forged} (an honest run returns {honest})")?;
                 }
                 None if index < LISTED
                     || self.changed_inputs.iter().any(|changed| changed == name) =>
@@ -209,22 +211,24 @@ impl fmt::Display for Report<'_> {
                 list(self.open_results)
             )?;
         }
-        // The checks of the compiler's own hints are not the author's task.
-        let (inserted, own): (Vec<_>, Vec<_>) = self
-            .open_hints
-            .iter()
-            .partition(|hint| hint.is_from_compiler());
-        for Hint { function, location } in own {
+        // The author does not need to review the hints of Noir itself.
+        let (inserted, own): (Vec<_>, Vec<_>) =
+            self.open_hints.iter().partition(|hint| hint.built_in);
+        for Hint {
+            function, location, ..
+        } in own
+        {
             writeln!(
                 out,
                 "  {location}: check that the assertions allow only one result of `{function}`"
             )?;
         }
         if !inserted.is_empty() {
-            let locations = Vec::from_iter(inserted.iter().map(|hint| hint.location.clone()));
+            let mut locations = Vec::from_iter(inserted.iter().map(|hint| hint.location.clone()));
+            locations.dedup();
             writeln!(
                 out,
-                "  undecided hints that the compiler inserted and checks: {}",
+                "  undecided hints that Noir itself adds and checks: {}",
                 list(&locations)
             )?;
         }
