@@ -106,7 +106,7 @@ pub(super) fn unbounded(
             if !seen.insert(input) {
                 continue;
             }
-            let explanation = "it is compared, but no constraint limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
+            let explanation = "it is compared, but the audit found no constraint that limits its range: a huge value such as r - 1 counts as less than 0. Check its range first, for example with Num2Bits";
             let kind = FindingKind::UnboundedComparison;
             let finding = Finding::new(kind, vec![input], vec![found.relation], explanation);
             findings.extend(match &mut search {

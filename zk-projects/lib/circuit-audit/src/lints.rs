@@ -136,7 +136,7 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
     let mut findings: Vec<Finding> = uses
         .into_iter()
         .map(|(wire, constraints)| {
-            let explanation = "it selects one of two values, but no constraint forces it to be 0 or 1: with another value, the result can be any number";
+            let explanation = "it selects one of two values, but the audit found no constraint that forces it to be 0 or 1: with another value, the result can be any number";
             Finding::new(FindingKind::SelectorNotBoolean, vec![wire], constraints, explanation)
         })
         .collect();

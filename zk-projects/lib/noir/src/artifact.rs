@@ -57,7 +57,7 @@ fn is_supported(version: &str) -> bool {
     let number_after = |prefix| version.strip_prefix(prefix)?.parse::<u32>().ok();
     number_after("1.0.0-beta.").is_some_and(|beta| beta >= 26)
         || number_after("1.0.0-rc.").is_some()
-        || number_after("1.0.").is_some()
+        || version == "1.0.0"
 }
 
 fn decode(bytecode: &str) -> Option<Program> {

@@ -22,14 +22,14 @@ fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, Noir
 
 #[test]
 fn other_compilers_are_refused_by_version() {
-    for version in ["0.34.0+abc", "1.0.0-beta.3", "1.0.0-beta.25", "1.1.0", ""] {
+    for version in ["0.34.0+abc", "1.0.0-beta.3", "1.0.0-beta.25", "1.0.1", ""] {
         let result = edited("age", |artifact| {
             artifact["noir_version"] = json!(version);
             artifact["bytecode"] = json!("another format");
         });
         assert!(matches!(result, Err(NoirError::Version(_))), "{version}");
     }
-    for version in ["1.0.0-beta.100+abc", "1.0.0-rc.1", "1.0.0", "1.0.2"] {
+    for version in ["1.0.0-beta.100+abc", "1.0.0-rc.1", "1.0.0"] {
         assert!(edited("age", |artifact| artifact["noir_version"] = json!(version)).is_ok());
     }
     for text in [
