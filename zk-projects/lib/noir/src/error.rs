@@ -16,7 +16,7 @@ pub enum NoirError {
     NotAnArtifact(String),
     /// A compiler with another format or other semantics wrote the artifact.
     #[error(
-        "the program was compiled by Noir {0}: compile it with a version from 1.0.0-beta.26 to 1.0.x"
+        "the program was compiled by Noir {0}: compile it with a version from 1.0.0-beta.26 to 1.0.0"
     )]
     Version(String),
     /// The artifact is damaged or contradicts itself.
