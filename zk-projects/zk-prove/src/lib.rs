@@ -17,15 +17,18 @@
 //!   output: text or JSON    paths: files                              error: errors with their remedies
 //!   applications: the list of applications, which run on the crate `devnet`     demo: all of them
 //!   formats: the files of circom and snarkjs
+//!   outside: proof systems that are separate programs                 compare: the costs of all proof systems
 //! ```
 
 mod applications;
 mod args;
 mod commands;
+mod compare;
 mod demo;
 mod error;
 mod formats;
 mod output;
+mod outside;
 mod paths;
 mod progress;
 mod statements;

@@ -6,6 +6,8 @@
 mod circom;
 #[path = "cli/noir.rs"]
 mod noir;
+#[path = "cli/systems.rs"]
+mod systems;
 #[path = "cli/walkthroughs.rs"]
 mod walkthroughs;
 

@@ -62,6 +62,9 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Noir(command) => noir::run(command, output),
         #[cfg(not(feature = "noir"))]
         Command::Noir(_) => Err(CliError::WithoutNoir),
+        Command::Halo2(rest) => Err(crate::outside::run("halo2", &rest, arguments.json)),
+        Command::Fold(rest) => Err(crate::outside::run("fold", &rest, arguments.json)),
+        Command::Compare(options) => crate::compare::run(&options, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
         Command::New(arguments) => new::run(&arguments, output),
         Command::Application(command) => command.run(remembered(), output),
