@@ -27,6 +27,12 @@ pub(crate) enum CliError {
         path: PathBuf,
         source: io::Error,
     },
+    #[error(
+        "`zk-prove {0}` is not built: run `cargo build --release --manifest-path zk-projects/systems/Cargo.toml` in the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory"
+    )]
+    NotBuilt(&'static str),
+    #[error("cannot measure {system}: {problem}")]
+    Compare { system: String, problem: String },
     #[error("{} exists and is not overwritten: choose another name", .0.display())]
     Exists(PathBuf),
     #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (proofs, public inputs and verification keys)", .0.display())]
