@@ -44,6 +44,8 @@ const BACKLOG: u32 = 1024;
 const EXPIRE_PERIOD: Duration = Duration::from_millis(100);
 /// Maximum number of expired entries removed under one lock.
 const EXPIRE_SLICE: usize = 128;
+/// Maximum time for which the removal of expired keys keeps its thread.
+const EXPIRE_TURN: Duration = Duration::from_millis(50);
 
 /// Reasons why a server can't start or stops with an error.
 #[derive(Debug, thiserror::Error)]
@@ -273,13 +275,14 @@ fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
     swept
 }
 
-/// Removes expired keys in small steps, so that a command waits for at most one step.
+/// Removes expired keys in small steps. On a busy server, takes twice as much time as the other tasks, up to [`EXPIRE_TURN`] at once: otherwise clients could
+/// write keys faster than they are removed.
 async fn expire(shared: Arc<Shared>) {
     let mut ticks = time::interval(EXPIRE_PERIOD);
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
     let mut is_failing = false;
     loop {
-        ticks.tick().await;
+        let mut turn_ends = ticks.tick().await;
         loop {
             match expire_slice(&shared) {
                 Ok((more, keys)) => {
@@ -298,7 +301,11 @@ async fn expire(shared: Arc<Shared>) {
                     break;
                 }
             }
-            tokio::task::yield_now().await;
+            let now = time::Instant::now();
+            if now >= turn_ends {
+                tokio::task::yield_now().await;
+                turn_ends = time::Instant::now() + (2 * now.elapsed()).min(EXPIRE_TURN);
+            }
         }
     }
 }
