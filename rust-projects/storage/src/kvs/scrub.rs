@@ -3,6 +3,8 @@
 use std::ops::Bound;
 use std::time::Duration;
 
+use rustix::io::Errno;
+
 use super::read::Scan;
 use super::shared::{EngineInner, lock};
 use crate::{Direction, Error, KeyRange};
@@ -41,6 +43,7 @@ impl Scrubber {
             let len = match value {
                 Ok(value) => value.map_or(0, |value| value.len()),
                 Err(error) => {
+                    let error = unreadable_as_damage(error, next.version.offset);
                     self.found_damage |= engine.record_damage(&error);
                     0
                 }
@@ -57,6 +60,16 @@ impl Scrubber {
         }
         *self = Self::new();
         PASS_PAUSE
+    }
+}
+
+/// Turns EIO, with which a disk reports an unreadable sector, into [`Error::Corrupt`].
+fn unreadable_as_damage(error: Error, offset: u32) -> Error {
+    match &error {
+        Error::Io { path, source, .. } if Errno::from_io_error(source) == Some(Errno::IO) => {
+            Error::corrupt(path, offset.into(), "the disk cannot read the value")
+        }
+        _ => error,
     }
 }
 
@@ -77,8 +90,25 @@ mod tests {
     use std::os::unix::fs::FileExt;
 
     use super::*;
+    use crate::file::fault::{Fault, FaultFs, Operation};
     use crate::kvs::{LogEngine, Options};
     use crate::{Engine, SyncPolicy};
+
+    #[test]
+    fn scrubbing_reports_an_unreadable_value() {
+        let disk = FaultFs::new();
+        let options = Options {
+            background: false,
+            files: std::sync::Arc::new(disk.clone()),
+            ..Options::small()
+        };
+        let engine = LogEngine::open("/data".as_ref(), options).unwrap();
+        engine.put(b"key", b"value").unwrap();
+        let is_read = |operation: &Operation| matches!(operation, Operation::Read { .. });
+        disk.fail_nth(1, Fault::Io, is_read);
+        Scrubber::new().step(&engine.shared);
+        assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
+    }
 
     #[test]
     fn scrubbing_reports_a_damaged_value_until_it_is_replaced() {
