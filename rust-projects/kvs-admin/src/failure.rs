@@ -20,6 +20,11 @@ pub(crate) enum Failure {
     )]
     UnusableList(PathBuf),
     #[error(
+        "{path} belongs to user {1}, who could not read the files that this command writes: run the command with `sudo -u '#{1}'`",
+        path = .0.display()
+    )]
+    OtherOwner(PathBuf, u32),
+    #[error(
         "{} belongs to a node of a cluster, whose data must not differ from that of the other nodes: remove the node with `kvs-admin cluster remove`, and add a new one with an empty directory and another id",
         .0.display()
     )]

@@ -1,5 +1,6 @@
 //! Executes a command and prints the result.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -81,6 +82,9 @@ fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
 
 fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     refuse_node_state(dir)?;
+    if !plan {
+        require_owner(&dir.join("KEYPROOF"))?;
+    }
     let files: Arc<dyn FileSystem> = Arc::new(RealFs);
     let mut line = Line::new("repair: checking");
     let mut show = |at: kvs::Progress| line.show(at.done, at.total);
@@ -123,6 +127,7 @@ fn stats(dir: &Path, json: bool) -> Result<(), Failure> {
 /// Opens the engine in an existing data directory.
 pub(crate) fn open(dir: &Path) -> Result<LogEngine, Failure> {
     require_data(dir)?;
+    require_owner(&dir.join("KEYPROOF"))?;
     LogEngine::open(dir, options()).map_err(Failure::of(dir))
 }
 
@@ -149,6 +154,16 @@ pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
                 "it has neither a KEYPROOF file nor a segment",
             ),
         }),
+    }
+}
+
+/// Refuses to write to the data directory of another user, because the server could not read the new files. `file` is a file that the server
+/// has created. Does nothing without `/proc`, which shows the user of this process.
+pub(crate) fn require_owner(file: &Path) -> Result<(), Failure> {
+    let owner = |path: &Path| std::fs::metadata(path).map(|metadata| metadata.uid());
+    match (owner(file), owner(Path::new("/proc/self"))) {
+        (Ok(uid), Ok(own)) if uid != own => Err(Failure::OtherOwner(file.to_owned(), uid)),
+        _ => Ok(()),
     }
 }
 

@@ -506,3 +506,18 @@ fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
     assert!(copy.contains(b"latest").unwrap());
     assert!(stderr(&backup("tuesday")).contains("not its data directory"));
 }
+
+#[test]
+fn directory_of_another_user_is_not_changed() {
+    let data = data();
+    let identity = Path::new(&data.dir).join("KEYPROOF");
+    if std::os::unix::fs::chown(identity, Some(12345), None).is_err() {
+        return skip("only root can change the owner of a file");
+    }
+    for command in ["stats", "dump", "repair"] {
+        let output = run(&[command, &data.dir]);
+        assert_code(&output, 1);
+        assert!(stderr(&output).contains("sudo -u '#12345'"), "{output:?}");
+    }
+    assert_code(&run(&["verify", &data.dir]), 0);
+}

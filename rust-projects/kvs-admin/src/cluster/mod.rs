@@ -177,6 +177,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             json,
         ),
         Verb::UnsafeRecover { data_dir, .. } => {
+            crate::run::require_owner(&data_dir.join("NODE"))?;
             let forced = kvstore_raft::recover(data_dir)?;
             print(&report::RecoveryReport::new(data_dir, &forced), json)
         }
