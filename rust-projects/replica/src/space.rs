@@ -41,6 +41,8 @@ pub const SAFE_POINTS_KEY: &[u8] = b"s";
 const LOCK_COLUMN: &[u8] = b"l";
 /// The first byte of the engine keys of commit and rollback records.
 const WRITE_COLUMN: &[u8] = b"w";
+/// The first byte of the engine keys of the raw values of TiKV clients.
+const RAW_COLUMN: &[u8] = b"k";
 /// Length of a rollback record in bytes. Commit records are longer.
 const ROLLBACK_BYTES: usize = 2;
 
@@ -324,6 +326,8 @@ impl Replica {
                 .unwrap_or(false)
         };
         match batch.ops() {
+            // A new raw value can be longer than the old one, and would stay in the reserve.
+            [Op::Put { key, .. }] if key.starts_with(RAW_COLUMN) => Purpose::Growth,
             // Transactions need new timestamps to read, and a new safe point to free space. Both overwrite one small record.
             [Op::Put { key, value }] if value.len() <= 256 && exists(key) => Purpose::Deletion,
             [Op::Put { key, .. }] if key == SAFE_POINTS_KEY => Purpose::Deletion,

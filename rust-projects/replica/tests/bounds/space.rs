@@ -354,3 +354,20 @@ fn flushall_makes_room_for_waiting_deletions_of_long_keys() {
     cluster.pass(2000);
     assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
 }
+
+#[test]
+fn raw_value_cannot_grow_on_a_full_disk() {
+    let mut cluster = Cluster::new(|_| {});
+    let put = |cluster: &mut Cluster, value: &'static str| {
+        let leader = &cluster.servers[&cluster.leader()];
+        let term = leader.core().hard_state().term;
+        let epoch = leader.machine().region().epoch;
+        let mut batch = Batch::new();
+        batch.put("key", value);
+        let changes = Changes { term, epoch, batch };
+        cluster.ask(|client| Event::Decided(vec![(client, changes)]))
+    };
+    assert!(matches!(put(&mut cluster, "v"), Answer::Done(_)));
+    measure(&mut cluster, &[1, 2, 3], 0);
+    assert_eq!(Some(put(&mut cluster, "longer")), FULL);
+}
