@@ -88,13 +88,16 @@ async fn round(store: &Arc<Store>, collected: &mut (Term, Timestamp)) -> Result<
     }
     let safe_point = store.safe_points().await?.safe_point();
     if *collected != (standing.term, safe_point) {
-        collect(store, safe_point).await?;
+        // A transaction that started exactly at the safe point may still lock keys. So its locks and rollback records must stay.
+        if let Some(below) = safe_point.previous() {
+            collect(store, below).await?;
+        }
         *collected = (standing.term, safe_point);
     }
     Ok(())
 }
 
-/// Removes the versions below the safe point that no transaction can read.
+/// Removes the versions that no transaction can read. No transaction that started at or below `safe_point` may still lock keys.
 async fn collect(store: &Arc<Store>, safe_point: Timestamp) -> Result<(), Failure> {
     finish_below(store, safe_point).await?;
     let mut rest = Some(KeyRange::all());
@@ -234,6 +237,8 @@ mod tests {
             },
         );
         world.store.change(delete, world.epoch()).await.unwrap();
+        // The deletion may be committed at the next timestamp, and must be below the safe point.
+        world.timestamp().await;
         let safe_point = world.timestamp().await;
         let advance = world
             .store
@@ -249,6 +254,31 @@ mod tests {
         );
         assert!(columns.lock(&second).unwrap().is_none());
         assert_eq!(columns.records(&first, Timestamp::MAX).count(), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_keeps_locks_and_rollbacks_at_the_safe_point() {
+        let world = World::new();
+        let start_ts = world.timestamp().await;
+        let lock = |key: &'static str| {
+            let intent = Intent::Put("v".into());
+            let request = prewrite(key.into(), intent, start_ts, Mode::TwoPhases);
+            world.store.change(request, world.epoch())
+        };
+        lock("locked").await.unwrap();
+        let rollback = Write::new(WriteKind::Rollback, start_ts, None).encode();
+        let engine = &world.node.engine;
+        let record = write_key(b"rolled back", start_ts);
+        engine.put(&record, &rollback).unwrap();
+        let advance = world
+            .store
+            .change_safe_points(move |points| points.advance(start_ts, 0));
+        advance.await.unwrap();
+        let mut collected = (Term::default(), Timestamp::ZERO);
+        round(&world.store, &mut collected).await.unwrap();
+        let columns = MvccReader::new(&**engine);
+        assert!(columns.lock(b"locked").unwrap().is_some());
+        assert!(engine.contains(&record).unwrap());
     }
 
     /// Stores `batch`, and collects all garbage in it.
