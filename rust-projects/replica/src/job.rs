@@ -30,7 +30,7 @@ pub(crate) struct Executed {
     pub(crate) batch: Batch,
     /// An array with the reply to each command, in RESP3. If the request was not executed, one reply that is valid for all its commands.
     pub(crate) replies: Bytes,
-    /// The watches that have ended with this request.
+    /// The log indexes of the WATCH commands that this request ends.
     pub(crate) watches: Vec<Index>,
 }
 

@@ -293,9 +293,8 @@ fn short() -> TransactionOptions {
         .drop_check(CheckLevel::None)
 }
 
-/// Returns the options for reading. The client makes one retry of its own, for which it looks up the region again;
-/// [`Session::persist`] makes the others. With the default of ten retries, the client would repeat a request ten times
-/// although its reply is always too long.
+/// Returns the options for reading. They allow the client one retry, which looks up the region again.
+/// [`Session::persist`] makes all further retries. By default, the client would request a reply that is too long ten times.
 pub(crate) fn for_reading() -> TransactionOptions {
     let mut retries = RetryOptions::default_optimistic();
     retries.region_backoff = Backoff::no_jitter_backoff(2, 2, 1);

@@ -116,8 +116,8 @@ impl Run {
         ops.into_iter().collect()
     }
 
-    /// Removes the last states if their batches changed nothing: such a batch, for example the deletion of an absent
-    /// key, gets no position.
+    /// Removes the last states if their batches changed nothing, such as the deletion of a missing key. The engine
+    /// gives such a batch no sequence number.
     fn forget_without_effect(&mut self) {
         let applied = self.index(self.engine().applied());
         if applied + 1 < self.states.len() {

@@ -145,7 +145,7 @@ fn full_tree_and_damaged_node_return_errors() {
 }
 
 #[test]
-fn nullifier_set_contains_a_number_after_the_commit() {
+fn inserted_nullifier_is_found_after_the_commit() {
     let (engine, set) = (MemoryEngine::new(), NullifierSet::new("spent"));
     let mut transaction = Transaction::new(&engine);
     set.insert(&mut transaction, Fr::from(3));

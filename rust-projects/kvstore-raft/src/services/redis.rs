@@ -289,7 +289,7 @@ impl ClientHandler {
         Next::Read
     }
 
-    /// Returns true if the request after the planned steps may be for another database.
+    /// Returns true if the planned steps may select another database for the next request.
     fn may_change_database(&self) -> bool {
         let selects = matches!(self.steps.back(), Some((_, Step::Transaction(commands, _))) if last_selected(commands).is_some());
         selects || self.session.database() != self.database

@@ -23,8 +23,7 @@ use crate::file::DirLock;
 use crate::log::varint_len;
 use crate::{Error, Result, Seq, SyncPolicy, Usage};
 
-/// Length in bytes from which the memory of a written frame is reused: the operating system provides large allocations
-/// page by page, which is slow.
+/// Minimum length in bytes of a frame whose buffer is reused after the write. Large allocations are slow.
 const SPARE_FROM: usize = 16 << 10;
 /// Length in bytes up to which the memory of a written frame is reused.
 const SPARE_MOST: usize = 1 << 20;
@@ -130,7 +129,7 @@ impl Columns {
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct KeyMemory {
     pub(super) live: u64,
-    /// A deleted key stays in the index until compaction has removed all its values.
+    /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all its values.
     pub(super) deleted: u64,
 }
 

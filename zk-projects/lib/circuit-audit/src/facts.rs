@@ -232,7 +232,7 @@ impl Facts {
         (low >= BigInt::zero() && high < modulus()).then(|| high.magnitude().clone())
     }
 
-    /// Returns an interval with an integer that equals the wire modulo r.
+    /// Returns the lower and upper bound of an integer that equals the wire modulo r.
     ///
     /// In the relation `a * b = c`, write `c` as `k * wire + rest`: `k` is the wire's coefficient, and `rest` is the sum of the other
     /// terms. The interval follows from `wire = (a * b - rest) / k`, evaluated over the integers.

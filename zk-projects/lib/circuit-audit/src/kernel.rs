@@ -114,7 +114,7 @@ fn gradient(relation: &Relation, witness: &[Fr], is_open: &impl Fn(u32) -> bool)
     row.into_iter().filter(|(_, k)| !k.is_zero()).collect()
 }
 
-/// Repeatedly removes wires that are alone in a row, because they cannot change. Returns the remaining rows and wires.
+/// Repeatedly removes each wire that is the only unknown of a row, because the row fixes its value. Returns the remaining rows and wires.
 fn settle_single(rows: Vec<Lc>, mut open: BTreeSet<u32>) -> (Vec<Lc>, BTreeSet<u32>) {
     let mut uses: BTreeMap<u32, Vec<usize>> = BTreeMap::new();
     for (index, row) in rows.iter().enumerate() {

@@ -30,7 +30,7 @@ const DEGREE: usize = 6;
 /// The circuit, with or without the values of its cells.
 #[derive(Clone)]
 pub struct MembershipCircuit {
-    /// The rows of the hashes.
+    /// The rows of the table that each hash occupies.
     pub layout: Layout,
     /// The values of the advice cells; `None` while keys are created.
     pub table: Option<Table>,

@@ -155,7 +155,7 @@ fn on_a_full_disk_only_the_set_commands_of_a_pipeline_fail() {
 }
 
 #[test]
-fn after_a_failed_sync_pipelined_commands_can_only_read() {
+fn writes_fail_and_reads_succeed_after_a_failed_sync() {
     let server = TestServer::start(SyncPolicy::Always);
     let mut client = server.client();
     assert_eq!(call(&mut client, "SET key safe"), Reply::OK);
