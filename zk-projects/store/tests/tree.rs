@@ -93,6 +93,15 @@ fn tree_follows_a_list_whose_last_leaves_were_replaced() {
 }
 
 #[test]
+fn tree_follows_a_list_that_begins_with_0() {
+    let engine = MemoryEngine::new();
+    for leaves in [numbers(0..1), numbers(0..1), numbers(0..2)] {
+        TREE.follow(&engine, &leaves, root_of(&leaves)).unwrap();
+        assert_eq!(TREE.leaves(&engine).unwrap(), leaves.len() as u64);
+    }
+}
+
+#[test]
 fn changed_records_are_detected_and_repaired() {
     let leaves = numbers(1..7);
     let node = |level: u8| [b"tree/node/", &[level][..], &[0; 8]].concat();
@@ -136,7 +145,7 @@ fn full_tree_and_damaged_node_return_errors() {
 }
 
 #[test]
-fn nullifier_set_contains_a_number_after_the_commit() {
+fn inserted_nullifier_is_found_after_the_commit() {
     let (engine, set) = (MemoryEngine::new(), NullifierSet::new("spent"));
     let mut transaction = Transaction::new(&engine);
     set.insert(&mut transaction, Fr::from(3));

@@ -24,7 +24,7 @@ use ark_ff::{AdditiveGroup, Field, MontFp, Zero};
 use num_bigint::{BigInt, BigUint};
 
 use super::facts::has_multiple;
-use super::system::{Lc, Relation, System, coefficient, inverse, ratio, scaled, sum};
+use super::system::{Lc, System, coefficient, inverse, ratio, scaled, sum};
 use super::tables::Tables;
 
 /// The coefficient in the curve's equation `y^2 = x^3 + A x^2 + x`.
@@ -89,22 +89,16 @@ pub(super) fn nonzero(system: &System, tables: &Tables) -> Vec<Lc> {
 
 /// Returns the products in which one factor is a multiple of `wire`, each as `(factor, result)` with `wire * factor = result`.
 fn products(system: &System, wire: u32) -> Vec<(Lc, &Lc)> {
-    let product = |relation| match relation {
-        &Relation::Product {
-            ref a,
-            ref b,
-            ref c,
-        } => match (a.as_slice(), b.as_slice()) {
+    let relations = system.relations_of(wire);
+    let products = relations.filter_map(|(_, relation)| {
+        let (a, b, c) = relation.parts();
+        match (a.as_slice(), b.as_slice()) {
             (&[(w, k)], _) if w == wire => Some((scaled(b, k), c)),
             (_, &[(w, k)]) if w == wire => Some((scaled(a, k), c)),
             _ => None,
-        },
-        Relation::Linear(_) => None,
-    };
-    let relations = system.relations_of(wire);
-    relations
-        .filter_map(|(_, relation)| product(relation))
-        .collect()
+        }
+    });
+    products.collect()
 }
 
 /// Returns whether the wire is used like the slope of a chord or a tangent: it is squared, and multiplied by two other values.

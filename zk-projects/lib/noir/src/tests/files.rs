@@ -22,14 +22,14 @@ fn edited(name: &str, edit: impl FnOnce(&mut Value)) -> Result<NoirProgram, Noir
 
 #[test]
 fn other_compilers_are_refused_by_version() {
-    for version in ["0.34.0+abc", "1.0.0-beta.3", "1.0.0-beta.25", "1.1.0", ""] {
+    for version in ["0.34.0+abc", "1.0.0-beta.3", "1.0.0-beta.25", "1.0.1", ""] {
         let result = edited("age", |artifact| {
             artifact["noir_version"] = json!(version);
             artifact["bytecode"] = json!("another format");
         });
         assert!(matches!(result, Err(NoirError::Version(_))), "{version}");
     }
-    for version in ["1.0.0-beta.100+abc", "1.0.0-rc.1", "1.0.0", "1.0.2"] {
+    for version in ["1.0.0-beta.100+abc", "1.0.0-rc.1", "1.0.0"] {
         assert!(edited("age", |artifact| artifact["noir_version"] = json!(version)).is_ok());
     }
     for text in [
@@ -63,12 +63,12 @@ fn abi_must_match_the_bytecode() {
     ];
     for (pointer, value) in edits {
         let result = edited("age", |artifact| {
-            *artifact["abi"].pointer_mut(pointer).unwrap() = value
+            *artifact["abi"].pointer_mut(pointer).unwrap() = value;
         });
         assert!(matches!(result, Err(NoirError::Malformed(_))), "{pointer}");
     }
     let result = edited("age", |artifact| {
-        artifact["abi"]["parameters"][0]["visibility"] = json!("databus")
+        artifact["abi"]["parameters"][0]["visibility"] = json!("databus");
     });
     assert!(matches!(result, Err(NoirError::Unsupported { .. })));
 }
@@ -76,7 +76,7 @@ fn abi_must_match_the_bytecode() {
 #[test]
 fn opcode_numbers_replace_missing_debug_symbols() {
     let error = edited("ecdsa", |artifact| {
-        artifact["debug_symbols"] = json!("AAAA")
+        artifact["debug_symbols"] = json!("AAAA");
     });
     assert!(
         error
