@@ -125,9 +125,10 @@ impl<E: KvsEngine, P: ThreadPool> Server<E, P> {
             stop: self.stop.clone(),
         };
         self.pool.spawn(move || {
-            // Count the connection as open until the job ends, even if it panics.
+            // Count the connection as open until the job ends, even if it panics. `_open` is dropped before `stream`, so a client
+            // that sees its connection close can connect again at once.
             let _open = open;
-            if let Err(error) = job.serve(stream) {
+            if let Err(error) = job.serve(&stream) {
                 debug!(%peer, %error, "connection ended");
             }
         });
@@ -177,7 +178,7 @@ struct Job<E> {
 
 impl<E: KvsEngine> Job<E> {
     /// Answers the requests of a connection in order until the client closes it, the idle timeout is over, or the server stops.
-    fn serve(&self, stream: TcpStream) -> std::result::Result<(), ConnectionError> {
+    fn serve(&self, stream: &TcpStream) -> std::result::Result<(), ConnectionError> {
         stream.set_read_timeout(Some(TICK))?;
         stream.set_write_timeout(Some(IDLE_TIMEOUT))?;
         stream.set_nodelay(true)?;
