@@ -320,7 +320,8 @@ impl Replica {
             || (self.is_behind() && !self.makes_room(&request))
             || !self.requests.accept_once(term, attempt)
         {
-            // Copies of a request would make a slow log even slower. The client does not get their refusal, because the first attempt is open.
+            // A repeated attempt is refused too, because copies would make a slow log even slower. The client does not see this refusal,
+            // because the first attempt is still open.
             Refused::Busy
         } else if let Err(why) = self.admit_request(&request) {
             // Servers of version 0.1 do not know the reason `DiskFull`.

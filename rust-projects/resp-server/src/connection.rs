@@ -33,8 +33,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum excess time after the client has closed the connection. Fast requests have no limit, because a client may send writes after CLIENT
 /// REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
-/// The server looks for the end of the stream for up to this time, and up to [`READ_AHEAD_BYTES`].
+/// Maximum duration of one search for the end of the stream.
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
+/// Number of bytes after which one such search ends.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 
 /// Reasons why the server closes a connection.

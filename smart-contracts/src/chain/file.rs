@@ -18,7 +18,7 @@ use super::{Block, Chain, Event};
 
 const NAME: &str = "chain.json";
 const TEMPORARY: &str = "chain.json.new";
-/// Chains of version 1 contain contracts with security flaws, and with other functions than the current contracts.
+/// Chains of version 1 contain older contracts, which have security flaws and a different interface.
 const VERSION: u32 = 2;
 
 /// Reasons why reading or writing the chain file fails.

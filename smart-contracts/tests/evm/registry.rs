@@ -109,7 +109,7 @@ fn user_names_are_unique_and_need_a_valid_commitment() {
     assert_eq!((event.user, event.commitment), (other, arbitrary(2)));
 }
 
-/// A service chooses the action of a login, and could choose the one that a change of the password has (bug Z19 in docs/security.md).
+/// A service chooses the action of a login, and could set it to the action of a change of the password (bug Z19 in docs/security.md).
 #[test]
 fn login_proof_cannot_change_the_password() {
     let mut scene = scene();

@@ -30,7 +30,8 @@ pub(crate) fn record(
     Ok(engine.put(&parent_key(root), &number_bytes(parent))?)
 }
 
-/// Returns the earliest recorded root before `root`, and the leaves that were added since. The caller must verify them.
+/// Follows the recorded parents of `root`. Returns the oldest root that it reaches, and the leaves that were added since. The caller must
+/// verify them.
 pub(crate) fn read(engine: &impl Engine, mut root: Fr) -> Result<(Fr, Vec<Fr>), StoreError> {
     let mut reversed = Vec::new();
     // An attacker can store a cycle of parents.

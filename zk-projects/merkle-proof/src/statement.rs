@@ -34,7 +34,7 @@
 //!
 //! This proof shows that a public value is in the tree, so the verifier does not need to hash a path of 16 levels. Anyone who has the list
 //! of values can create such a proof for each of them: the proof does not authenticate the prover, has no nullifier, and hides only the
-//! position. The leaf of a value is another kind of hash than the leaf of a member: otherwise anyone could use the value as a secret.
+//! position. The tag makes the leaf of a value differ from the leaf of a member: otherwise anyone could use the value as a secret.
 
 use ark_bn254::Fr;
 use ark_ff::{PrimeField, UniformRand};

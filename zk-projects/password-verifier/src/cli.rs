@@ -213,7 +213,7 @@ impl<'w> Service<'w> {
             .view(OPERATOR, self.address, &contract::usersCall { name })?)
     }
 
-    /// Registers a user. Creates the key file `key_file` and adds it to the credentials. Removes it if the user is not registered.
+    /// Registers a user. Creates the file `key_file` and adds its key to the credentials. Removes the file if the registration fails.
     fn register(
         &mut self,
         of: &mut Credentials<'_>,

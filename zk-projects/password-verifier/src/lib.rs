@@ -12,8 +12,8 @@
 //! # Limits
 //!
 //! **The password is hashed outside the circuit**: Argon2id needs much memory by design, which a circuit cannot afford. The proof shows
-//! knowledge of the hash. **An attacker who reads the registry, or records one login, can guess passwords**, at the price of one Argon2id for each guess, unless
-//! the commitment also hides a key file, which is the default.
+//! knowledge of the hash. **An attacker who reads the registry, or records one login, can guess passwords**, at the price of one
+//! Argon2id for each guess, unless the commitment also hides a key file, which is the default.
 
 #[cfg(feature = "cli")]
 pub mod cli;

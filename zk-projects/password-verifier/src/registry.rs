@@ -5,13 +5,13 @@
 //! name.
 //!
 //! Limits: a name belongs to the first user who registers it. Attempts are not limited: a wrong password gives no valid proof, so that each
-//! attempt costs one verification. If a server stops during a registration, the name may be taken without belonging to a user.
+//! attempt costs one verification. If a server stops or a write fails during a registration, the name may stay taken without a user.
 //!
 //! ```text
-//! password/user/USER        commitment (32), memory, passes, lanes (4 each), salt
+//! password/user/USER                 commitment (32), memory, passes, lanes (4 each), salt
 //! password/earlier/USER COMMITMENT   a replaced record of password/user
-//! password/name/USER        a claim of the name          USER is user_word, 32 bytes
-//! password/login/USER NONCE a claim of the nonce (8)
+//! password/name/USER                 a claim of the name      USER is user_word, 32 bytes
+//! password/login/USER NONCE          a claim of the nonce     NONCE 8 bytes
 //! ```
 
 use ark_bn254::Fr;

@@ -85,7 +85,8 @@ pub fn user_word(service: &str, user: &str) -> Word {
     keccak(&bytes)
 }
 
-/// The effect that a proof allows. The variant is bound to the proof separately from its content, which a service may choose.
+/// The effect that a proof allows. The context contains the variant as a word of its own, so a service that chooses the content of a
+/// `Login` cannot turn it into a `Change`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Action {
     /// A login for an action: keccak256 of a description, or a value that a contract computes from its call.
@@ -103,7 +104,7 @@ pub struct Challenge {
     pub contract: [u8; 20],
     /// Hash of the service's and the user's names: [`user_word`].
     pub user: Word,
-    /// Number of the user's earlier logins.
+    /// Number of the user's earlier logins and changes of the password.
     pub nonce: u64,
     /// Time at which the challenge expires, in seconds since 1970.
     pub expiry_s: u64,

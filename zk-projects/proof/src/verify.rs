@@ -147,7 +147,7 @@ impl Verifier {
         Ok(verifier.with_ranges(inputs.map(|input| (input.name.to_owned(), input.range))))
     }
 
-    /// Sets the name and the allowed range of each public input, in order.
+    /// Sets the name and the allowed range of each public input, in order. Inputs without an entry may be any field element.
     #[must_use]
     pub fn with_ranges(self, ranges: impl IntoIterator<Item = (String, Range)>) -> Self {
         let ranges = ranges.into_iter().collect();

@@ -8,8 +8,8 @@ use storage::{Batch, Direction, Engine, KeyRange, Reader};
 /// No key may be a prefix of another one.
 ///
 /// The function writes a record whose key is `key` followed by random bytes. It succeeds if it then finds no other record with this prefix.
-/// Of two claims, the one that reads later sees the record of the other, so the engine needs no conditional write. Two simultaneous claims
-/// can both fail; they remove their records, and the key is free again.
+/// Each claim writes before it reads, so at least one of two claims sees the other's record. The engine therefore needs no conditional
+/// write. Two simultaneous claims can both fail; they remove their records, and the key is free again.
 ///
 /// # Errors
 ///

@@ -7,7 +7,7 @@
 //! address = P1(secret_key), X25519 point of view_key, pool
 //! ```
 //!
-//! A seed has other keys in each pool. Otherwise a sender could create the same note in two pools, and recognise its nullifier.
+//! A seed has different keys in each pool. Otherwise a sender could create the same note in two pools, and recognise its nullifier.
 //!
 //! As text an address is `keyproof-token-2-<owner, 32 bytes><view, 32><pool, 28><checksum, 4>` in hexadecimal digits
 //! ([`zk_store::encode_checksummed`]).

@@ -29,7 +29,8 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
     Entry(&token_transfer::cli::App, &[&Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners")]),
 ];
 
-/// The applications of this program, if it has its own. The list is global because clap builds commands without a context.
+/// The applications that were passed to [`main_with`](crate::main_with). The list is global because clap builds commands without a
+/// context.
 pub(crate) static OWN: OnceLock<&[Entry]> = OnceLock::new();
 
 /// Returns the applications of this program.

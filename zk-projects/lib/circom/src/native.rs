@@ -22,7 +22,7 @@ struct Native {
     name: &'static str,
     /// Number of parameters. Each is the address of a number.
     parameters: u8,
-    /// Steps of the interpreter that take about as long. They count towards the program's limit.
+    /// Cost of one call, in steps of the interpreter. It counts towards the program's limit.
     steps: u64,
     /// The replacement. Returns `None` if an argument is invalid.
     run: fn(&mut [u8], [u32; 4]) -> Option<()>,
@@ -238,7 +238,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Reads the custom section `name`. Returns the position in [`NATIVE`] for the index of each function that is replaced.
+/// Reads the custom section `name`. Returns a map from the index of each replaced function to its position in [`NATIVE`].
 fn slots(mut reader: Reader<'_>) -> Option<BTreeMap<u32, u8>> {
     const FUNCTION_NAMES: u8 = 1;
     if reader.sized()? != b"name" {
@@ -290,7 +290,7 @@ fn number(mut value: u32) -> Vec<u8> {
     bytes
 }
 
-/// Returns bytes after their length.
+/// Returns the length of `bytes` in LEB128, followed by `bytes`.
 fn sized(bytes: &[u8]) -> Vec<u8> {
     [&number(bytes.len() as u32), bytes].concat()
 }

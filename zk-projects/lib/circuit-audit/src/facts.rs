@@ -14,7 +14,7 @@ use super::system::{Lc, Relation, System, coefficient, constant, inverse, monic,
 
 /// Maximum number of bits in a constraint for a brute-force search for a wire's upper bound.
 const TRIED_BITS: usize = 4;
-/// Largest number of times that the bound of a wire is lowered, and of wires that one relation lowers. The limit keeps the time linear.
+/// Largest number of times that a wire's bound is lowered, and of wires that are tried in one relation. This keeps the time linear.
 const MAX_LOWERED: usize = 4;
 
 /// The known upper bounds of wires, and the linear combinations that are known to be nonzero.

@@ -1,6 +1,6 @@
 //! Finds the places at which the proof of uniqueness stops.
 //!
-//! One undecided wire leaves every wire undecided that is computed from it. To find the causes, the audit assumes that one wire of the most
+//! If a wire is undecided, so is every wire that is computed from it. To find the causes, the audit assumes that one wire of the most
 //! nearly solved relation is unique, continues the propagation, and repeats this. The result only guides the reader and the search for a
 //! second witness. No verdict depends on it.
 

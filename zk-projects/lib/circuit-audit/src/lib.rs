@@ -14,8 +14,8 @@
 //! zero (`cases`). [`Verdict::Underconstrained`] needs a second witness that satisfies every constraint, or a wire without constraints. An
 //! undecided wire can still be correct.
 //!
-//! A fully constrained circuit can still be wrong: if no constraint compares the
-//! computed root with the public root, every wire is still unique. `docs/zk-audit.md` lists what the audit cannot find.
+//! A fully constrained circuit can still be wrong: if no constraint compares the computed root with the public root, every wire is still
+//! unique. `docs/zk-audit.md` lists what the audit cannot find.
 //!
 //! ```text
 //! inputs a, b        b * q = a            q is single, its coefficient b may be zero:  undecided

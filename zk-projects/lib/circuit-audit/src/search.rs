@@ -238,7 +238,7 @@ struct Found {
 }
 
 impl Found {
-    /// Returns whether a second witness that changes these wires would tell something new.
+    /// Returns whether the report has room for another second witness, and no earlier one changes these wires.
     fn wants(&self, wires: &[u32]) -> bool {
         self.findings.len() < MAX_FOUND && !wires.iter().any(|wire| self.changed.contains(wire))
     }

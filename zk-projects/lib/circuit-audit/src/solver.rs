@@ -75,7 +75,7 @@ impl<'a> Solver<'a> {
         }
     }
 
-    /// Returns whether the solver has used up its time. All further attempts fail.
+    /// Returns whether the solver has exceeded [`MAX_WORK`]. All further attempts then fail.
     pub(super) fn is_exhausted(&self) -> bool {
         self.work > MAX_WORK
     }

@@ -164,7 +164,7 @@ impl System {
         })
     }
 
-    /// Returns a system with the same wires and as many other relations.
+    /// Returns a copy of this system with other relations. Their number and order must stay the same.
     pub(super) fn with_relations(&self, relations: Vec<Relation>) -> Self {
         Self {
             inputs: self.inputs.clone(),

@@ -12,7 +12,7 @@ use super::system::{Lc, Relation, System, coefficient, inverse};
 /// Largest number of bits of a table. A window of a Pedersen hash has four.
 const MAX_BITS: usize = 4;
 
-/// The values of something for all values of some bits.
+/// A truth table: one row for each combination of the values of some bits.
 #[derive(Debug, Clone)]
 pub(super) struct Table<T> {
     /// The wires of the bits, ascending. Bit `i` of a row's index is the value of `bits[i]`.

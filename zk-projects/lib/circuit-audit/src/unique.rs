@@ -6,7 +6,7 @@
 //! | rule | constraint | makes unique |
 //! |---|---|---|
 //! | *single* | only one wire is not known to be unique, and it is not inside a factor | that wire |
-//! | *quotient* | the same inside one factor, and divisor and dividend are never both zero ([`super::quotient`], [`super::curve`]) | that wire |
+//! | *quotient* | the only such wire is inside one factor, and divisor and dividend are never both zero ([`super::quotient`], [`super::curve`]) | that wire |
 //! | *root* | the square of a wire that is less than r / 2 | that wire |
 //! | *digits* | a sum of bounded wires in which different values give different sums ([`super::digits`], [`super::wide`]) | all of them |
 //! | *remainder* | a division of integers ([`super::remainder`]) | quotient and remainder |

@@ -83,7 +83,7 @@ impl DemoReport {
         self.gas.push(Gas { call, gas });
     }
 
-    /// Adds the outcome of an attack. An error means that the contract refused the attack.
+    /// Adds the outcome of an attack. Any error counts as a refusal by the contract.
     pub fn attack<T>(&mut self, attempt: &'static str, outcome: &Result<T>) {
         self.attacks.push(Attack {
             attempt,

@@ -87,7 +87,7 @@ impl Devnet {
         })
     }
 
-    /// Runs a command, and adds to its report or its error whether its transaction took effect.
+    /// Runs a command. Its report or error then says whether its transaction took effect.
     pub(crate) fn run(
         mut self,
         command: impl FnOnce(&mut Self) -> Result<Report>,

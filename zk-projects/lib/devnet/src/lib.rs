@@ -8,8 +8,8 @@
 //! # What it guarantees
 //!
 //! The parts of a directory belong together: a key is compared with the deployed verifier before it is used, and no transaction goes to an
-//! address without code. If a command fails after [`Devnet::submit`], its error says that the transaction took effect. Links in the directory
-//! are refused, and so is a directory of another user.
+//! address without code. If a command fails after [`Devnet::submit`], its error says that the transaction took effect. A command never writes
+//! through a link in the directory, and refuses a directory of another user.
 //!
 //! # Limits
 //!

@@ -83,7 +83,7 @@ impl Stores {
         Ok(engine)
     }
 
-    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the result of [`checked`].
+    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the location, with an absolute path.
     fn find(&self, location: &Location) -> Result<Option<(Box<dyn Engine>, Location)>> {
         if matches!(location, Location::Directory(path) if !path.exists()) {
             return Ok(None);

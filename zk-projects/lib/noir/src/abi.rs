@@ -30,7 +30,7 @@ pub struct Parameter {
     /// The type in Noir's syntax, such as `[u8; 32]`.
     #[serde(rename = "type")]
     pub type_name: String,
-    /// Whether the verifier knows the value.
+    /// True if the value is a public input of the proof.
     pub public: bool,
     /// Number of field elements in the value.
     pub elements: usize,

@@ -23,7 +23,7 @@ pub struct Hint {
     pub function: String,
     /// The source line of the call, such as `src/main.nr:7`.
     pub location: String,
-    /// Whether the call belongs to Noir's compiler or standard library, for example for a division. They also add its assertions.
+    /// True if Noir's compiler or standard library added the call and its assertions, for example for a division.
     pub built_in: bool,
 }
 
@@ -33,7 +33,7 @@ pub struct Hint {
 pub enum Verdict {
     /// For all inputs, each hint and each returned value has only one possible value. The assertions can still be too weak.
     Determined,
-    /// The audit has neither proved this, nor found a fault.
+    /// The audit has neither proved that the program is determined, nor found a fault.
     Undecided,
     /// A prover can prove a result that an honest run does not produce.
     Underconstrained,

@@ -16,7 +16,7 @@ use crate::{Opcode, Program, Values};
 
 type Vm<'a> = ACVM<'a, FieldElement, Bn254BlackBoxSolver>;
 
-/// A witness with a value.
+/// A witness and its new value.
 pub(crate) type Change = (Witness, FieldElement);
 
 /// The values of the witnesses of a function, and of each function with `#[fold]` that it calls.

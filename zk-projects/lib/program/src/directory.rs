@@ -124,7 +124,7 @@ pub enum InvalidFile {
     Key(#[from] KeyError),
 }
 
-/// A folder that holds the keys of one circuit.
+/// A directory that holds the keys of one circuit.
 #[derive(Debug, Clone)]
 pub struct KeyDirectory {
     directory: PathBuf,

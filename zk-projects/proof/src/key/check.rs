@@ -9,14 +9,14 @@
 //! | gamma = delta | anyone can forge, as above |
 //! | alpha, beta, gamma, delta or an input's point is the identity | a term of the equation is missing; such an input can be changed at
 //! will |
-//! | alpha, beta or delta is the group's generator | the secret is 1, as in powers of tau without a contribution |
-//! | beta, gamma, delta or the generator is a small multiple of another one, such as delta = -gamma | anyone can merge two terms of the equation, and forge as above |
+//! | alpha, beta or delta is the group's generator or a small multiple of it | the secret is known, as in powers of tau without a contribution |
+//! | two of beta, gamma and delta have a small ratio, such as delta = -gamma | anyone can merge two terms of the equation, and forge |
 //! | beta or delta not the same in G1 and G2 | proofs would not verify, or would reveal the witness |
 //! | a proving key has no recorded contribution | delta is public |
 //! | lengths, rows or wires that do not fit together | the prover's result would be meaningless |
 //! | points off the curve or outside the subgroup | the security proof does not cover them |
 //!
-//! A verification key does not contain the contributions: only gamma and delta can be checked. These checks cannot find out whether a
+//! A verification key does not contain the contributions: only its points can be checked. These checks cannot find out whether a
 //! contributor deleted the secret, or whether the key belongs to the circuit. For that, verify the whole ceremony against constraints and
 //! powers of tau.
 

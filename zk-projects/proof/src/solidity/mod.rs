@@ -2,9 +2,9 @@
 //!
 //! # What it is
 //!
-//! [`export`] writes a contract with the key's numbers as constants and one function `verify(proof, ...)` that takes the public inputs
-//! by name. Its design is our own, from the specifications of the precompiles: [EIP-196] (addition and multiplication in G1), [EIP-197] (pairing),
-//! [EIP-1108] (their gas). [`calldata`] writes a call of it.
+//! [`export`] writes a contract with the key's numbers as constants and a function `verify(proof, ...)` that takes the public inputs
+//! by name. [`Abi`] lists the other interfaces. The contract's design is our own, from the specifications of the precompiles: [EIP-196]
+//! (addition and multiplication in G1), [EIP-197] (pairing), [EIP-1108] (their gas). [`calldata`] writes a call of the contract.
 //!
 //! # What it guarantees
 //!

@@ -54,7 +54,7 @@ impl Demo {
     }
 
     /// Runs `setup`, `prove` with the options `inputs`, and `verify`. Then verifies the proof with one changed byte, and with one changed
-    /// digit in the public inputs. Leaves `keys`, `proof.json`, `public.json`, `changed-proof.json` and `changed-public.json`.
+    /// digit in the public inputs. Creates `keys`, `proof.json`, `public.json`, `changed-proof.json` and `changed-public.json`.
     pub fn prove_and_verify(&mut self, inputs: &str) -> Result<()> {
         self.run("setup --out keys")?;
         self.run(&format!("prove --keys keys {inputs} --out ."))?;

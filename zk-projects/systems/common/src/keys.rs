@@ -95,7 +95,7 @@ impl KeyDirectory {
         &self.powers
     }
 
-    /// Returns whether the powers are from a ceremony.
+    /// Returns the origin of the powers, as the manifest states it.
     #[must_use]
     pub fn origin(&self) -> Origin {
         self.manifest.origin

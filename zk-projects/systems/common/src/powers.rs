@@ -76,7 +76,7 @@ impl Powers {
         }
     }
 
-    /// Returns whether the powers are from a ceremony.
+    /// Returns the origin of the powers: a ceremony, or this process.
     #[must_use]
     pub fn origin(&self) -> Origin {
         match self.contributions {

@@ -52,7 +52,7 @@ pub struct Keys {
     parameters: PublicParams<Primary, Secondary, R1csStep>,
     proving: ProverKey<Primary, Secondary, R1csStep, PrimarySnark, SecondarySnark>,
     verifying: VerifierKey<Primary, Secondary, R1csStep, PrimarySnark, SecondarySnark>,
-    /// Whether the powers of tau are from a ceremony.
+    /// Source of the powers of tau: a ceremony, or an insecure setup.
     pub origin: Origin,
 }
 

@@ -46,7 +46,7 @@ pub const PUBLIC_INPUTS: [&str; 4] = ["root", "nullifier", "scope", "signal"];
 pub struct Keys {
     pub(crate) parameters: ParamsKZG<Bn256>,
     pub(crate) verifying: VerifyingKey<G1Affine>,
-    /// Whether the reference string is from a ceremony.
+    /// Source of the reference string: a ceremony, or an insecure setup.
     pub origin: Origin,
 }
 

@@ -8,7 +8,7 @@ use crate::note::{CIPHERTEXT_BYTES, Note};
 /// The public data of a transfer, from the contract's events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Number of the contract's earlier transfers.
+    /// Position among all transfers of the contract, counted from 0.
     pub index: u64,
     /// The commitments to the two new notes.
     pub commitments: [Fr; 2],
@@ -31,7 +31,8 @@ impl Event {
     }
 
     /// Returns the event in its stored form: commitments and nullifiers (32 bytes each), amounts (16 bytes each), and the ciphertexts, each
-    /// after its length (4 bytes). A ciphertext that is too long to be a note is stored as empty, so that a sender cannot fill all wallets.
+    /// after its length (4 bytes). A ciphertext that is too long to be a note is stored as empty, so that a sender cannot fill the disks
+    /// of all users.
     pub(super) fn to_bytes(&self) -> Vec<u8> {
         let mut bytes = Vec::new();
         for number in self.commitments.iter().chain(&self.nullifiers) {

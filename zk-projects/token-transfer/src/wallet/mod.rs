@@ -13,9 +13,11 @@
 //!
 //! # Limits
 //!
-//! The wallet does not verify events. Wrong events can show notes that do not exist, and make balance and history wrong. The directory
-//! holds no keys, but values and blindings of notes: an attacker who reads it learns the history and cannot spend anything. A transfer
-//! spends at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
+//! The wallet checks only that the events' commitments lead to the root, and only in [`Wallet::follow`]. Wrong events can show notes that do
+//! not exist, and make balance and history wrong.
+//!
+//! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns the history and cannot spend
+//! anything. A transfer spends at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
 //!
 //! # How it works
 //!
@@ -142,7 +144,7 @@ pub struct OwnNote {
 /// A transfer in the wallet's history. Amounts are in the token's smallest unit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
-    /// Number of the contract's earlier transfers.
+    /// Position among all transfers of the contract, counted from 0.
     pub index: u64,
     /// Sum of the new notes that belong to the owner.
     pub received: u128,

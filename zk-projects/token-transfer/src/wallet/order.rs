@@ -33,7 +33,7 @@ pub struct TransferRequest {
     pub relayer: [u8; 20],
     /// Amount that the relayer gets, in the token's smallest unit.
     pub fee: u128,
-    /// True if the transfer must create no notes: it then withdraws exactly one whole note. The wallet always does this if the pool is full.
+    /// True to withdraw exactly one whole note, without creating new notes. The wallet always does this if the pool is full.
     pub whole_note: bool,
 }
 

@@ -50,8 +50,8 @@ pub(super) fn run(what: Export, output: Output) -> Result<Outcome, CliError> {
     }
 }
 
-/// Returns the verifier contract for a key file or a key directory. The contract calls the key the result of a ceremony only if the key's
-/// records or its manifest say so.
+/// Returns the verifier contract for a key file or a key directory. The contract names a ceremony as the key's origin only if the key's
+/// records or its manifest say so. The records are not verified.
 fn verifier_source(
     path: &Path,
     abi: Abi,

@@ -1,4 +1,4 @@
-//! `new`: creates a project for a statement of the user's own, from the files in `template/`.
+//! `new`: creates a project for the user's own statement, from the files in `template/`.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

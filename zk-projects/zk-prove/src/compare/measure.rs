@@ -221,6 +221,7 @@ impl<'a> Runner<'a> {
             .stderr(File::create(&errors)?)
             .spawn()?;
         let mut memory_bytes = None;
+        // Poll instead of waiting: the peak memory can be read only while the process runs.
         let status = loop {
             thread::sleep(POLL);
             if let Some(status) = child.try_wait()? {

@@ -342,8 +342,8 @@ async fn finish_keys(
     store.change(resolve, epoch).await
 }
 
-/// Commits or rolls back all transactions that started at or below `safe_point`. None of them may still lock keys. Afterwards, garbage
-/// collection can remove their records.
+/// Commits or rolls back all transactions that started at or below `safe_point`. They must be unable to lock further keys. Afterwards,
+/// garbage collection can remove their records.
 pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> Result<()> {
     let mut range = KeyRange::all();
     loop {

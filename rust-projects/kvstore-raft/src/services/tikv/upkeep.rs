@@ -73,7 +73,7 @@ pub(super) async fn run_expiry(store: Arc<Store>) {
     }
 }
 
-/// Logs why a round has failed, unless leadership was lost. The next round removes what is left.
+/// Logs why a round of garbage collection or expiry has failed, unless leadership was lost. The next round removes what is left.
 fn log_failure(result: Result<(), Failure>) {
     match result {
         Ok(()) | Err(Failure::NotLeader | Failure::Unknown | Failure::Stale) => {}

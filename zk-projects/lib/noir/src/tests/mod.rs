@@ -1,4 +1,4 @@
-//! Tests of the translation. The judge for the meaning of ACIR is `validate_witness` of Noir's crate `acvm`.
+//! Tests of the translation. The reference for the meaning of ACIR is `validate_witness` of Noir's crate `acvm`.
 
 mod audit;
 mod differential;

@@ -185,7 +185,7 @@ pub fn verify<R: RngCore + CryptoRng>(
 }
 
 /// Refuses powers whose secrets anyone can compute. Reads only the powers for a domain of size 2^`domain_log2`, and is much faster than
-/// [`verify`], which includes it.
+/// [`verify`], which also calls this function.
 ///
 /// # Errors
 ///

@@ -30,7 +30,7 @@ struct Demo<'a> {
     proving_ms: f64,
     deployment_gas: u64,
     verification_gas: u64,
-    /// Whether the contract refused the proof each time that one public input was changed.
+    /// True if the contract refused every call with a changed public input.
     changed_inputs_refused: bool,
 }
 

@@ -14,7 +14,7 @@ const BASE_GAS: usize = 207_000;
 const INPUT_GAS: usize = 6_600;
 /// Maximum number of source lines in the text.
 const LINES: usize = 5;
-/// Number of public inputs of one parameter from which the text recommends to pack them.
+/// If a parameter has at least this many public inputs, the text recommends packing them.
 const MANY: usize = 16;
 
 #[derive(Serialize)]
