@@ -41,6 +41,7 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
         closed: Vec::new(),
         writable: Vec::new(),
         damaged_tail: None,
+        lacks_next: false,
     };
     for mut segment in found {
         let is_tail = tails.contains(&segment.id);
@@ -54,11 +55,16 @@ pub(crate) fn open(directory: &Directory) -> Result<Opened> {
         tail,
         mut closed,
         mut writable,
-        damaged_tail,
+        mut damaged_tail,
+        lacks_next,
         ..
     } = reader;
     let mut outcome = replay.finish(&directory.path);
     outcome.recovered.tail = tail;
+    // If the next segment is missing, record the lost entries in a second footer first. A new segment would hide the loss.
+    if let Some((segment, _)) = damaged_tail.as_mut().filter(|_| lacks_next) {
+        segment.seal(outcome.seq)?;
+    }
     // The next segment must exist before the damaged one gets its footer. Otherwise it would be missing after a crash.
     let active = if writable.is_empty() {
         let created = directory.create(next_id, 0);
@@ -98,6 +104,8 @@ struct Reader<'a> {
     writable: Vec<Segment>,
     /// The last segment with frames if it is damaged, and whether it begins with a list of all groups.
     damaged_tail: Option<(Segment, bool)>,
+    /// True if the log continued in a segment after the last one that exists.
+    lacks_next: bool,
 }
 
 impl Reader<'_> {
@@ -172,6 +180,7 @@ impl Reader<'_> {
             return Ok(());
         }
         if lacks_next {
+            self.lacks_next = true;
             self.replay.bad(Place {
                 segment: found.id,
                 offset: end,
@@ -179,7 +188,7 @@ impl Reader<'_> {
             });
         }
         let segment = self.reopen(found, header, end)?;
-        let segment = segment.with_footer(has_footer);
+        let segment = segment.with_footer(has_footer && !lacks_next);
         match is_damaged || lacks_next {
             true => self.damaged_tail = Some((segment, has_state)),
             false => self.writable.push(segment),

@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use raft::{SnapshotMeta, Write};
 use raft_log::{Error, GroupId, Health, RaftLog, Recovered};
 use storage::file::FileSystem;
-use storage::file::fault::{CrashMode, FaultFs};
+use storage::file::fault::{CrashMode, Fault, FaultFs};
 use support::{
     Model, content, dir, entries, id, last_segment, members, name, open, segments, vote, workload,
 };
@@ -300,6 +300,32 @@ fn missing_end_of_a_raft_log_is_detected() {
             "{}",
             name(&path)
         );
+    }
+}
+
+#[test]
+fn missing_end_is_still_detected_after_a_failed_open() {
+    let (disk, _) = long_log();
+    for path in segments(&disk).into_iter().rev() {
+        let had_frames = disk.read(&path).unwrap().len() > 32;
+        disk.remove(&path).unwrap();
+        if had_frames {
+            break;
+        }
+    }
+    disk.sync_dir(&dir()).unwrap();
+    let expected = damaged(&open(&disk.fork()).unwrap().1);
+    assert!(!expected.is_empty());
+    // An open needs fewer than 200 operations.
+    for failing in 1..=200 {
+        let disk = disk.fork();
+        disk.fail_nth(failing, Fault::Io, |_| true);
+        drop(open(&disk));
+        disk.clear_faults();
+        for mode in [CrashMode::KeepAll, CrashMode::LoseAll] {
+            let (_, recovered) = open(&disk.crash(mode)).unwrap();
+            assert_eq!(damaged(&recovered), expected, "{failing} {mode:?}");
+        }
     }
 }
 
