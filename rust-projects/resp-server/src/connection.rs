@@ -33,10 +33,10 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum excess time after the client has closed the connection. Fast requests have no limit, because a client may send writes after CLIENT
 /// REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
-/// Maximum duration of one search for the end of the stream.
+/// Maximum time of one search for the end of the stream.
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
-/// Number of bytes after which one such search ends.
-const READ_AHEAD_BYTES: usize = 1 << 20;
+/// Size of the waiting input, in bytes, at which the search ends. A fast sender must wait, instead of exceeding the memory budget.
+const READ_AHEAD_BYTES: usize = 4 << 20;
 
 /// Reasons why the server closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -265,7 +265,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         let (stream, input) = (&mut self.stream, &mut self.requests.input);
         let before = input.len();
         let finds_end = async {
-            while input.len() - before < READ_AHEAD_BYTES {
+            while input.len() < READ_AHEAD_BYTES {
                 input.reserve(MAX_READ_BYTES);
                 if let Ok(0) | Err(_) = stream.read_buf(input).await {
                     return true;
