@@ -60,12 +60,10 @@ impl ApplicationCommand {
         let application = find(&self.name).expect("clap accepts only the commands in the list");
         let report = application.run(&self.arguments, checked_keys)?;
         let text = output.choose(&report.text, &report.json);
-        output::text(text).map_err(
-            |error| match report.took_effect && !error.is_closed_pipe() {
-                true => devnet::Error::took_effect(error).into(),
-                false => error,
-            },
-        )
+        output::text(text).map_err(|error| match report.took_effect {
+            true => devnet::Error::took_effect(error).into(),
+            false => error,
+        })
     }
 }
 

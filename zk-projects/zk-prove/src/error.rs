@@ -49,7 +49,7 @@ pub(crate) enum CliError {
         expected: &'static str,
         advice: String,
     },
-    #[error("{} is a key for `{found}`, not for `{expected}`: correct or omit --statement", path.display())]
+    #[error("{} is a key for `{found}`, with other constraints than the statement `{expected}`: correct or omit --statement", path.display())]
     OtherStatement {
         path: PathBuf,
         found: String,
@@ -115,11 +115,6 @@ impl CliError {
             path: path.to_owned(),
             error: Box::new(error),
         }
-    }
-
-    /// Returns whether another program closed the pipe to which this program writes. This is not an error.
-    pub(crate) fn is_closed_pipe(&self) -> bool {
-        matches!(self, Self::Output(error) if error.kind() == io::ErrorKind::BrokenPipe)
     }
 
     /// Returns whether the command's transaction is on the chain, although the command failed.

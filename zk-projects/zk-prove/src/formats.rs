@@ -141,19 +141,22 @@ pub(crate) fn read_key(path: &Path) -> Result<ProvingKey, CliError> {
     parse_key(path, &paths::map(path)?)
 }
 
-/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`.
-pub(crate) fn key_file(path: &Path) -> PathBuf {
-    match path.is_dir() {
-        true => KeyDirectory::new(path).verification_key_path(),
-        false => path.to_owned(),
+/// Returns the file with the verification key if `path` is a key directory, and otherwise `path`. Refuses a directory whose key differs
+/// from its manifest.
+pub(crate) fn key_file(path: &Path) -> Result<PathBuf, CliError> {
+    if !path.is_dir() {
+        return Ok(path.to_owned());
     }
+    let keys = KeyDirectory::new(path);
+    keys.load_verifier(None)?;
+    Ok(keys.verification_key_path())
 }
 
 /// Reads a verification key from a JSON file, a `.zkey` file or a key directory. Also returns the proving key if the file contains it.
 pub(crate) fn read_verifying_key(
     path: &Path,
 ) -> Result<(VerifyingKey, Option<ProvingKey>), CliError> {
-    let path = &key_file(path);
+    let path = &key_file(path)?;
     let bytes = paths::read(path)?;
     if Kind::of(&bytes) != Some(Kind::ProvingKey) {
         return Ok((

@@ -57,7 +57,6 @@ pub fn main() -> ExitCode {
     match commands::run(command_line::parse::<args::Arguments>()) {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
-        Err(error) if error.is_closed_pipe() => ExitCode::SUCCESS,
         Err(error) => {
             // `eprintln!` would panic on a full disk, and the exit code would no longer say whether a transaction took effect.
             let _ = writeln!(io::stderr(), "zk-prove: {error}");

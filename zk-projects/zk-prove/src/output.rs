@@ -42,12 +42,13 @@ impl Output {
     }
 }
 
-/// Prints `text` with a line break at the end, and returns [`Outcome::Done`].
+/// Prints `text` with a line break at the end, and returns [`Outcome::Done`]. Ignores a closed pipe, so that the exit code still shows the
+/// result of the command.
 pub(crate) fn text(text: &str) -> Result<Outcome, CliError> {
     let end = if text.ends_with('\n') { "" } else { "\n" };
     let mut out = io::stdout().lock();
-    write!(out, "{text}{end}")
-        .and_then(|()| out.flush())
-        .map_err(CliError::Output)?;
-    Ok(Outcome::Done)
+    match write!(out, "{text}{end}").and_then(|()| out.flush()) {
+        Err(error) if error.kind() != io::ErrorKind::BrokenPipe => Err(CliError::Output(error)),
+        _ => Ok(Outcome::Done),
+    }
 }

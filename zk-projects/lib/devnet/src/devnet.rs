@@ -64,7 +64,7 @@ impl Devnet {
         files::create_own_directory(directory)?;
         let lock = lock(directory)?;
         if !Chain::exists(directory) {
-            if directory.join(KEYS).exists() {
+            if files::exists(&directory.join(KEYS))? {
                 return Err(Error::file(directory)(
                     "the directory has keys, but no chain.json: restore this file, or start again in a new directory with --dir",
                 ));
@@ -212,7 +212,7 @@ impl Devnet {
         let keys = KeyDirectory::new(&path);
         let circuit = Circuit::of_statement::<S>()?;
         let mut setup = Duration::ZERO;
-        if !keys.manifest_path().exists() {
+        if !files::exists(&keys.manifest_path())? {
             if self.chain.named(&verifier_name::<S>()).is_some() {
                 return Err(self.wrong_key::<S>());
             }

@@ -25,6 +25,11 @@ pub fn read(path: &Path) -> Result<String> {
     text.map_err(Error::file(path))
 }
 
+/// Returns whether `path` exists. Unlike [`Path::exists`], reports an I/O error instead of taking it for a missing file.
+pub(crate) fn exists(path: &Path) -> Result<bool> {
+    path.try_exists().map_err(Error::file(path))
+}
+
 /// Reads a secret from a file that only its owner may read.
 ///
 /// # Errors

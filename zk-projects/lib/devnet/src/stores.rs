@@ -85,7 +85,7 @@ impl Stores {
 
     /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the location, with an absolute path.
     fn find(&self, location: &Location) -> Result<Option<(Box<dyn Engine>, Location)>> {
-        if matches!(location, Location::Directory(path) if !path.exists()) {
+        if matches!(location, Location::Directory(path) if !files::exists(path)?) {
             return Ok(None);
         }
         let location = checked(location)?;
@@ -96,7 +96,7 @@ impl Stores {
 
     fn places(&self) -> Result<BTreeMap<String, String>> {
         let path = self.directory.join(PLACES);
-        match path.exists() {
+        match files::exists(&path)? {
             true => serde_json::from_str(&files::read(&path)?).map_err(|_| self.damaged()),
             false => Ok(BTreeMap::new()),
         }
@@ -105,7 +105,7 @@ impl Stores {
     /// Returns the random number that identifies this devnet. The first call creates the number.
     fn id(&self) -> Result<String> {
         let path = self.directory.join(ID);
-        if !path.exists() {
+        if !files::exists(&path)? {
             let mut bytes = [0; 16];
             OsRng.fill_bytes(&mut bytes);
             files::write(&path, hex::encode(bytes).as_bytes())?;

@@ -73,7 +73,7 @@ impl KeyDirectory {
             .with_context(|| format!("{name} does not contain keys; create them with `setup`"))?;
         let manifest = serde_json::from_slice::<Manifest>(&manifest)
             .ok()
-            .filter(|manifest| manifest.protocol == protocol)
+            .filter(|manifest| manifest.protocol == protocol && manifest.origin != Origin::Unknown)
             .with_context(|| {
                 format!("{name} does not contain keys for {protocol:?}: create them with `setup`")
             })?;

@@ -59,7 +59,7 @@ fn verifier_source(
     statement: Option<&str>,
     insecure: bool,
 ) -> Result<String, CliError> {
-    let path = &formats::key_file(path);
+    let path = &formats::key_file(path)?;
     let (key, proving) = formats::read_verifying_key(path)?;
     let digest = Digest::of(json::write_verifying_key(&key)?.as_bytes());
     let manifest = KeyDirectory::new(path.with_file_name(""))
@@ -80,9 +80,7 @@ fn verifier_source(
         if let Some(proving) = proving.as_ref().filter(|_| manifest.is_none()) {
             circuit.check_key(proving, path)?;
         }
-        if let Some(manifest) =
-            manifest.filter(|it| it.statement != statement && it.circuit != circuit.r1cs.digest())
-        {
+        if let Some(manifest) = manifest.filter(|it| it.circuit != circuit.r1cs.digest()) {
             return Err(CliError::OtherStatement {
                 path: path.clone(),
                 found: manifest.statement,

@@ -51,8 +51,7 @@ pub(crate) struct Arguments {
     /// Name of the project, of its directory and of its statement: small letters, digits and hyphens
     #[arg(value_parser = parse_name)]
     name: String,
-    /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources that contain the current directory or
-    /// this program
+    /// Directory with the sources of keyproof, whose crates the project uses. Default: the sources that contain this program
     #[arg(long, value_name = "DIR")]
     sources: Option<PathBuf>,
 }
@@ -118,13 +117,12 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
 
 /// Returns the absolute path of the sources of keyproof.
 fn find_sources(given: Option<&Path>) -> Result<PathBuf, devnet::Error> {
-    let starts = match given {
-        Some(given) => vec![given.canonicalize()],
-        None => vec![std::env::current_exe(), std::env::current_dir()],
-    };
+    // Do not search above the current directory: another user could place code there, for example in /tmp.
+    let start = given.map_or_else(std::env::current_exe, Path::canonicalize);
     let levels = given.map_or(usize::MAX, |_| 1);
-    let starts = starts.iter().flatten();
-    let mut candidates = starts.flat_map(|start| start.ancestors().take(levels));
+    let mut candidates = start
+        .iter()
+        .flat_map(|start| start.ancestors().take(levels));
     let found = candidates.find(|directory| directory.join(TEMPLATE).is_dir());
     found.map(Path::to_owned).ok_or_else(|| {
         devnet::Error::new("cannot find the sources of keyproof, which the project needs: pass their directory with --sources")

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use tempfile::TempDir;
 
-use crate::{done, ends_with, json};
+use crate::{command_in, done, ends_with, json};
 
 const PROVE: &str = "groth16 prove --wasm circuit.wasm --input input.json --keys keys";
 
@@ -33,6 +33,39 @@ fn own_circuit_is_proved_with_two_commands() {
     done(at, "groth16 verify keys public.json proof/proof.json");
     // This proof was created with another key.
     ends_with(1, at, &format!("{verify} proof.json"));
+}
+
+#[test]
+fn closed_output_does_not_change_the_verdict() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "setup --r1cs circuit.r1cs --out keys");
+    for (key, code) in [("verification_key.json", 0), ("keys", 1)] {
+        let (_, closed) = std::io::pipe().unwrap();
+        let mut verify = command_in(at, &format!("groth16 verify {key} public.json proof.json"));
+        assert_eq!(verify.stdout(closed).status().unwrap().code(), Some(code));
+    }
+}
+
+#[test]
+fn replaced_key_in_a_key_directory_is_refused() {
+    let place = circuit_files();
+    let at = place.path();
+    done(at, "setup --r1cs circuit.r1cs --out keys");
+    let name = "verification_key.json";
+    fs::copy(at.join(name), at.join("keys").join(name)).unwrap();
+    ends_with(1, at, "groth16 verify keys public.json proof.json");
+    ends_with(1, at, "export solidity keys");
+}
+
+#[test]
+fn other_circuit_with_the_name_of_a_statement_is_not_exported() {
+    let place = circuit_files();
+    let at = place.path();
+    fs::rename(at.join("circuit.r1cs"), at.join("password-verifier.r1cs")).unwrap();
+    done(at, "setup --r1cs password-verifier.r1cs --out keys");
+    let said = ends_with(1, at, "export solidity keys --statement password-verifier");
+    assert!(said.contains("other constraints"), "{said}");
 }
 
 #[test]
