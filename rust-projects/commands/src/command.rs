@@ -56,9 +56,6 @@ impl Spec {
     }
 }
 
-/// Maximum length of a command's name, in bytes. A name must fit into a `u128`, because names are compared as integers.
-const MAX_NAME_BYTES: usize = 16;
-
 const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
 const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
 const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
@@ -226,6 +223,7 @@ impl<'a> Command<'a> {
     ///
     /// # Errors
     /// The error reply for an unknown command or a wrong number of arguments.
+    #[inline]
     pub fn parse(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
         let name = args.first().map_or(&b""[..], |name| &name[..]);
         let Some(spec) = find(name) else {
@@ -343,36 +341,30 @@ impl<'a> Command<'a> {
 }
 
 /// Returns the command called `name`, ignoring case.
+#[inline]
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
-    if name.len() > MAX_NAME_BYTES {
-        return None;
-    }
-    let found = ORDER.binary_search(&packed(name)).ok()?;
-    // A name followed by zero bytes gives the same integer as the name alone, so compare the lengths too.
-    Some(&COMMANDS[found]).filter(|spec| spec.name.len() == name.len())
+    let letter = usize::from(name.first()?.to_ascii_uppercase().checked_sub(b'A')?);
+    let end = *LETTER_STARTS.get(letter + 1)?;
+    COMMANDS[LETTER_STARTS[letter]..end]
+        .iter()
+        .find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(name))
 }
 
-/// The names of [`COMMANDS`] as integers, in ascending order because the table is sorted.
-static ORDER: [u128; COMMANDS.len()] = {
-    let mut order = [0; COMMANDS.len()];
-    let mut index = 0;
-    while index < order.len() {
-        order[index] = packed(COMMANDS[index].name.as_bytes());
-        assert!(index == 0 || order[index - 1] < order[index], "sorted");
-        index += 1;
+/// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first letter begin. The last item is the end of the table.
+static LETTER_STARTS: [usize; 27] = {
+    let mut starts = [0; 27];
+    let mut letter = 0;
+    while letter < 26 {
+        let mut end = starts[letter];
+        while end < COMMANDS.len() && COMMANDS[end].name.as_bytes()[0] == b'A' + letter as u8 {
+            end += 1;
+        }
+        letter += 1;
+        starts[letter] = end;
     }
-    order
+    assert!(starts[26] == COMMANDS.len(), "COMMANDS must be sorted");
+    starts
 };
-
-/// Converts `name` to upper case, and packs it into an integer whose highest byte is the first letter.
-const fn packed(name: &[u8]) -> u128 {
-    let (mut number, mut index) = (0, 0);
-    while index < name.len() {
-        number = number << 8 | name[index].to_ascii_uppercase() as u128;
-        index += 1;
-    }
-    number.unbounded_shl(8 * (MAX_NAME_BYTES - name.len()) as u32)
-}
 
 /// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look like `client|setname`.
 pub(crate) fn wrong_arity(name: &str) -> Reply {

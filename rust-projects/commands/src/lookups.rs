@@ -20,6 +20,7 @@ pub fn misses() -> u64 {
 
 impl Context<'_> {
     /// Works like [`Context::get`], and counts a hit or a miss. Writing commands must not use it, because every node of a cluster executes them.
+    #[inline]
     pub(crate) fn look_up(&self, key: &[u8]) -> Result<Option<Head>> {
         let head = self.get(key)?;
         let counter = if head.is_some() { &HITS } else { &MISSES };

@@ -383,6 +383,7 @@ fn set_all(
 }
 
 /// Returns the value of `key` as a reply, or null if `head` is `None`.
+#[inline]
 fn value_reply(context: &Context<'_>, key: &[u8], head: Option<Head>) -> Outcome {
     match head {
         Some(head) => Ok(Reply::Bulk(head.into_payload(context.reader, key)?)),
@@ -400,12 +401,14 @@ pub(crate) fn integer(text: &[u8]) -> Outcome<i64> {
 
 impl Context<'_> {
     /// Returns the head of `key` if the key exists and has not expired.
+    #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Head>> {
         let head = Head::read(self.reader, self.database, key)?;
         Ok(head.filter(|head| !head.is_expired(self.now)))
     }
 
     /// Returns the same as [`Context::get`], and marks the key as recently used.
+    #[inline]
     pub(crate) fn use_key(&self, key: &[u8]) -> Result<Option<Head>> {
         Ok(self
             .look_up(key)?

@@ -43,6 +43,7 @@ impl Monitor {
 
 impl Client {
     /// Counts the request `args` and shows it to the monitors, unless `session` has refused it. Call it after the session has seen the request.
+    #[inline]
     pub fn record_command(&self, session: &Session, args: &[Bytes]) {
         let Some(command) = session.last_command() else {
             return;

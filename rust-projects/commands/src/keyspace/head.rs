@@ -41,6 +41,7 @@ impl Value {
 }
 
 /// Returns the flags of `envelope`, and the rest as a value.
+#[inline]
 fn decode(key: &[u8], mut envelope: Bytes, known_flags: u8) -> Result<(u8, Value)> {
     let len = envelope.len();
     let flags = envelope.try_get_u8().map_err(|_| truncated(key, len))?;
@@ -107,6 +108,7 @@ pub(crate) enum Content {
 
 impl Head {
     /// Returns the head of `key`, even if the key has expired.
+    #[inline]
     pub(crate) fn read(
         reader: &dyn Reader,
         database: Database,
@@ -190,6 +192,7 @@ impl Head {
     }
 
     /// Returns the whole value. Only error messages use `key`.
+    #[inline]
     pub(crate) fn into_payload(self, reader: &dyn Reader, key: &[u8]) -> Result<Bytes> {
         match self.content {
             Content::Inline(payload) => Ok(payload),

@@ -255,6 +255,7 @@ impl Session {
 
     /// Checks one request, which begins with the command's name. Queues it after MULTI, or answers it if it needs no data. Refuses to queue more than
     /// `max_transaction_bytes`.
+    #[inline]
     pub fn admit<'a>(
         &mut self,
         args: &'a [Bytes],
@@ -331,6 +332,7 @@ impl Session {
     }
 
     /// Parses a request, and refuses it if the client is not allowed to send it now.
+    #[inline]
     fn check<'a>(
         &self,
         args: &'a [Bytes],
@@ -339,7 +341,7 @@ impl Session {
         let command = Command::parse(args)?;
         subcommand::check(&command)?;
         let name = command.name();
-        if host.requires_password() && !self.is_authenticated && !is_open(name) {
+        if !self.is_authenticated && host.requires_password() && !is_open(name) {
             return Err(Reply::error("NOAUTH Authentication required."));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
@@ -348,7 +350,7 @@ impl Session {
             command.flow() != CommandKind::Connection
                 || (name == "SELECT" && host.cluster_version() > Version::V0_1)
         };
-        if host.is_replicated() && is_queued && !is_for_log() {
+        if is_queued && host.is_replicated() && !is_for_log() {
             return Err(Reply::error(format!(
                 "ERR {name} is not allowed in a transaction of a replicated store"
             )));

@@ -12,6 +12,7 @@ pub(super) fn all(command: &str) -> &'static [Syntax] {
 }
 
 /// Returns the subcommand of a request, if it has one. Refuses an unknown subcommand or a wrong number of arguments.
+#[inline]
 pub(crate) fn check(command: &Command<'_>) -> Result<Option<&'static Syntax>, Reply> {
     let (true, Some(given)) = (command.spec.has_subcommands, command.args.get(1)) else {
         return Ok(None);

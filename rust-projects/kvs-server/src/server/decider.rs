@@ -196,6 +196,13 @@ impl Pipeline<'_> {
         }
         if pending.is_submitted() {
             pending.encode(protocol, replies);
+            if state.batch.is_empty() {
+                // The engine has nothing to refuse, so the reply is final.
+                if let Some(protocol) = session.reply_protocol() {
+                    reply.encode(protocol, replies);
+                }
+                return then;
+            }
         }
         if self.decider.has_memory_limit {
             state.local.record(state.batch.ops());

@@ -163,6 +163,7 @@ impl Cache {
     ///
     /// # Errors
     /// If the block cannot be read; nothing is cached then.
+    #[inline]
     pub(super) fn read_spot(
         &self,
         segment: &Segment,

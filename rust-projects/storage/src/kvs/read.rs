@@ -48,6 +48,7 @@ impl EngineInner {
     }
 
     /// Returns the value at `spot`; `None` if the caller must look up the full version of `key` to find its value.
+    #[inline]
     fn fetch_spot(&self, key: &[u8], spot: ValueLocation) -> Result<Option<Bytes>> {
         let read = self.segments.read(spot.segment, |segment| {
             self.cache.read_spot(segment, key, spot)
