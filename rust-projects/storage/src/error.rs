@@ -65,6 +65,16 @@ pub enum Error {
         /// Description of the damage.
         what: String,
     },
+    /// The engine `sled` or `fjall` has lost writes that were flushed. Restore a backup, or delete `file`.
+    #[error(
+        "{dir} has lost confirmed writes, probably because a file is damaged: check the disk and restore a backup; to continue without these writes, delete {file}"
+    )]
+    LostWrites {
+        /// The data directory.
+        dir: PathBuf,
+        /// The file that shows the loss.
+        file: PathBuf,
+    },
     /// The directory was created by another engine. Choose that engine or another directory.
     #[error(
         "{dir} holds data of engine `{found}`, not `{wanted}`: pass `--engine {found}` or another directory"

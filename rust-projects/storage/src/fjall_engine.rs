@@ -15,7 +15,8 @@
 //!
 //! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
 //!   work.
-//! - fjall may take damage in its journal for the end of the journal, and then drops all later batches without an error.
+//! - fjall may take damage in its journal for the end of the journal, and then drops all later batches. If they
+//!   were flushed, opening fails with [`Error::LostWrites`].
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
 //! - A scan reads all tombstones in its range. Only [`Reader::scan_keys`] of [`Durability::latest`] skips those before
 //!   its first key, if an earlier scan has read them.
@@ -40,6 +41,7 @@ use fjall::{Database, Keyspace, KeyspaceCreateOptions, PersistMode, Readable};
 
 use crate::file::{DirLock, FileSystem, RealFs};
 use crate::flush::{Backend, Flusher, check_space, flatten};
+use crate::flush_count::FlushCount;
 use crate::occupied::{Occupied, Span, successor};
 use crate::{
     Batch, Checkpoint, Direction, Durability, Engine, EngineKind, Entries, Error, Identity,
@@ -60,6 +62,8 @@ const KEYSPACE: &str = "default";
 
 /// The byte that prefixes every key.
 const KEY_TAG: u8 = 0;
+/// The stored key of the [`FlushCount`]. It is greater than all keys with the prefix.
+const FLUSH_COUNT_KEY: [u8; 1] = [KEY_TAG + 1];
 
 /// The longest key in bytes: fjall stores lengths in 16 bits, and one byte is the prefix.
 const KEY_BYTES: usize = u16::MAX as usize - 1;
@@ -293,6 +297,7 @@ impl Reader for Latest {
 struct Journal {
     store: Arc<Store>,
     policy: SyncPolicy,
+    flushes: FlushCount,
 }
 
 impl Backend for Journal {
@@ -306,7 +311,11 @@ impl Backend for Journal {
     }
 
     fn flush(&self) -> Result<()> {
-        self.store.persist(PersistMode::SyncData)
+        self.flushes.count(|count| {
+            let stored = self.store.keyspace.insert(FLUSH_COUNT_KEY, count);
+            stored.map_err(|error| self.store.fail("write", error))?;
+            self.store.persist(PersistMode::SyncData)
+        })
     }
 }
 
@@ -321,7 +330,7 @@ impl FjallEngine {
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot open the directory;
-    /// [`Error::Io`] and [`Error::Backend`] from fjall.
+    /// [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from fjall.
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
@@ -352,9 +361,11 @@ impl FjallEngine {
         });
         // A killed process may have left data in the page cache only: sync it before readers see it.
         store.persist(PersistMode::SyncAll)?;
+        let count = store.keyspace.get(FLUSH_COUNT_KEY).map_err(fail)?;
         let journal = Journal {
             store: Arc::clone(&store),
             policy,
+            flushes: FlushCount::open(&RealFs, dir, count.as_deref())?,
         };
         Ok(Self {
             flusher: Flusher::new(EngineKind::Fjall, policy, journal)?,

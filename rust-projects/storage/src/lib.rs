@@ -23,6 +23,7 @@ mod error;
 pub mod file;
 pub mod fjall_engine;
 mod flush;
+mod flush_count;
 mod identity;
 pub mod kvs;
 pub mod log;

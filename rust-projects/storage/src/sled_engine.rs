@@ -23,7 +23,8 @@
 //!   in the background without a sync, so a power failure can still lose acknowledged writes.
 //! - Puts are refused while the disk is nearly full. If it fills up nevertheless, the engine is poisoned; reads still
 //!   work.
-//! - sled takes damage in its log for the end of the log, and drops all later batches without an error.
+//! - sled takes damage in its log for the end of the log, and drops all later batches. If they were flushed, opening
+//!   fails with [`Error::LostWrites`].
 //! - A range deletion deletes each key on its own; [`Reader::approximate_size`] reads the whole range.
 
 use std::collections::BTreeSet;
@@ -37,6 +38,7 @@ use bytes::Bytes;
 
 use crate::file::{DirLock, FileSystem, RealFs};
 use crate::flush::{Backend, Flusher, check_space, flatten};
+use crate::flush_count::FlushCount;
 use crate::{
     Batch, Direction, Durability, Engine, EngineKind, Entries, Error, Identity, KeyRange, Keys,
     Limits, Owner, Reader, Result, Seq, SyncPolicy,
@@ -47,11 +49,15 @@ const IDENTITY: Identity = Identity {
     format: 1,
 };
 
+/// The name of the tree that contains the [`FlushCount`], and its key in this tree.
+const FLUSH_COUNT: &str = "flushes";
 const CHUNK_PAIRS: usize = 1024;
 const CHUNK_BYTES: usize = 1 << 20;
 
 struct Store {
     tree: sled::Db,
+    count_tree: sled::Tree,
+    flushes: FlushCount,
     /// Locked exclusively while a batch is applied, and shared by reads of more than one key.
     batches: RwLock<()>,
     dir: PathBuf,
@@ -69,13 +75,19 @@ impl SledEngine {
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::WrongEngine`] and [`Error::NewerFormat`] when this engine cannot open the directory;
-    /// [`Error::Io`] and [`Error::Backend`] from sled.
+    /// [`Error::LostWrites`]; [`Error::Io`] and [`Error::Backend`] from sled.
     pub fn open(dir: &Path, policy: SyncPolicy) -> Result<Self> {
         RealFs.create_dir_all(dir)?;
         let lock = RealFs.lock_dir(dir)?;
         IDENTITY.claim(&RealFs, dir)?;
+        let tree = open_tree(dir)?;
+        let fail = |error| translate("open", dir, error);
+        let count_tree = tree.open_tree(FLUSH_COUNT).map_err(fail)?;
+        let count = count_tree.get(FLUSH_COUNT).map_err(fail)?;
         let store = Store {
-            tree: open_tree(dir)?,
+            tree,
+            count_tree,
+            flushes: FlushCount::open(&RealFs, dir, count.as_deref())?,
             batches: RwLock::new(()),
             dir: dir.to_owned(),
             synced_blobs: Mutex::default(),
@@ -237,9 +249,13 @@ impl Backend for Store {
     fn flush(&self) -> Result<()> {
         let synced = self.synced_blobs.lock();
         let mut synced = synced.unwrap_or_else(PoisonError::into_inner);
-        sync_files(&RealFs, &self.dir.join("sled"), &mut synced, || {
-            let flushed = self.tree.flush();
-            flushed.map(drop).map_err(|error| self.fail("sync", error))
+        self.flushes.count(|count| {
+            let stored = self.count_tree.insert(FLUSH_COUNT, count);
+            stored.map_err(|error| self.fail("write", error))?;
+            sync_files(&RealFs, &self.dir.join("sled"), &mut synced, || {
+                let flushed = self.tree.flush();
+                flushed.map(drop).map_err(|error| self.fail("sync", error))
+            })
         })
     }
 }
