@@ -399,6 +399,17 @@ mod tests {
     }
 
     #[test]
+    fn key_is_not_mistaken_for_the_end_of_a_longer_key() {
+        // The checksum of this prefix is 0, and the prefix does not change the hash of the key.
+        let forged = b"\xa3\xcb*n\x02w\x89\xe0\xae\x0cJ\xca";
+        let prefix = [&[b'.'; 24][..], forged, &[b'.'; 44]].concat();
+        let engine = open();
+        let key = [&prefix[..], b"admin"].concat();
+        engine.put(&key, b"forged").unwrap();
+        assert_eq!(engine.get(b"admin").unwrap(), None);
+    }
+
+    #[test]
     fn keys_with_equal_fingerprints_have_separate_values() {
         let engine = open();
         let [one, other] = twins();

@@ -125,6 +125,9 @@ fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
 
 /// Computes a few bits of a key that distinguish most keys (fingerprints: Oukid et al., FPTree, SIGMOD 2016, section
 /// 4.2).
+///
+/// The fingerprint contains the length of the key, if it is below 4095 bytes. Otherwise the fast path of a point read
+/// could take the end of a longer key for the requested key: a client can forge both the hash and the checksum.
 pub(super) fn fingerprint(key: &[u8]) -> u32 {
     let fold = |hash: u64, word: u64| {
         let product = (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
@@ -138,7 +141,7 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
         hash = ends.into_iter().flat_map(words_of).fold(hash, fold);
     }
     // Set the highest bit, so that the fingerprint is never 0: 0 marks a cell that was never used.
-    hash as u32 | 1 << 31
+    hash as u32 & 0x7_ffff | (key.len().min(0xfff) as u32) << 19 | 1 << 31
 }
 
 /// The last 64 bits of a record: the older record's position, the key's position, and the key's length.
