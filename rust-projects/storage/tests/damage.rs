@@ -701,3 +701,62 @@ fn unreadable_disk_block_loses_only_the_batches_in_the_block() {
     fs.clear_faults();
     assert_eq!(pairs(&fs).len(), 20 - lost);
 }
+
+/// Fills segments with garbage after `damage` has made the first one unreadable.
+fn check_compaction_continues(is_hinted: bool, damage: impl FnOnce(&FaultFs, PathBuf)) {
+    let fs = FaultFs::new();
+    let engine = open(&fs).unwrap();
+    for number in 0..5 {
+        engine.put(&[number], &[b'x'; 100]).unwrap();
+    }
+    if is_hinted {
+        engine.maintain().unwrap();
+    }
+    damage(&fs, segments(&fs).remove(0));
+    for round in 0..10 {
+        for number in 0..20 {
+            engine.put(&[number % 5], &[round; 100]).unwrap();
+        }
+        let _ = engine.maintain();
+    }
+    assert!(engine.stats().segments < 10, "{:?}", engine.stats());
+    assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
+    assert_eq!(content(&engine).len(), 5);
+}
+
+#[test]
+fn damaged_segment_does_not_stop_compaction_of_others() {
+    for is_hinted in [true, false] {
+        check_compaction_continues(is_hinted, |fs, path| fs.flip_bit(&path, 100, 0));
+        check_compaction_continues(is_hinted, |fs, path| make_unreadable(fs, path, 100));
+        check_compaction_continues(is_hinted, |fs, path| fs.truncate(&path, 100));
+    }
+}
+
+/// Makes all reads of the file fail that include the byte at offset `at`.
+fn make_unreadable(fs: &FaultFs, file: PathBuf, at: u64) {
+    fs.fail_from(1, Fault::Io, move |operation| {
+        matches!(operation, Operation::Read { path, offset, len }
+            if *path == file && (*offset..offset + *len as u64).contains(&at))
+    });
+}
+
+#[test]
+fn engine_opens_although_a_hint_file_is_unreadable() {
+    let fs = sample(true);
+    let expected = pairs(&fs);
+    make_unreadable(&fs, segments(&fs)[0].with_extension("hint"), 0);
+    assert_eq!(content(&open(&fs).unwrap()), expected);
+}
+
+#[test]
+fn repair_replaces_an_unreadable_block_of_zeros() {
+    let fs = FaultFs::new();
+    let engine = open_roomy(&fs);
+    engine.put(b"zeros", &[0; 20_000]).unwrap();
+    engine.close().unwrap();
+    make_unreadable(&fs, segments(&fs).remove(0), 10_000);
+    let actions = repair(&fs).unwrap().actions;
+    let is_rebuilt = |action: &Action| matches!(action, Action::Rebuilt { records: 1, .. });
+    assert!(actions.iter().any(is_rebuilt), "{actions:?}");
+}

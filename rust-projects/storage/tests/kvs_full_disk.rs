@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use storage::file::FileSystem;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Reader};
+use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Op, Reader};
 use support::open_with;
 
 const SEGMENT: u64 = 1500;
@@ -258,4 +258,28 @@ fn compaction_keeps_the_reserve_while_a_backup_exists() {
     }
     engine.maintain().unwrap();
     assert!(engine.stats().disk_bytes < before * 3 / 4);
+}
+
+#[test]
+fn segment_too_large_to_copy_does_not_stop_compaction() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    let large = [b'x'; 10 * SEGMENT as usize];
+    let mut batch = Batch::new();
+    for key in ["kept", "first", "second", "third"] {
+        batch.put(key, large.to_vec());
+    }
+    engine.write(&batch).unwrap();
+    for number in 0..100 {
+        engine.put(&key(number), &[b'x'; 100]).unwrap();
+    }
+    let mut batch = Batch::new();
+    batch.delete("first").delete("second").delete("third");
+    batch.extend((0..100).step_by(2).map(|number| Op::Delete {
+        key: key(number).into(),
+    }));
+    engine.write(&batch).unwrap();
+    leave(&disk, 0);
+    let _ = engine.maintain();
+    engine.put(b"new", &[b'x'; SEGMENT as usize]).unwrap();
 }

@@ -28,8 +28,9 @@ use crate::{Error, Result, Seq};
 
 /// Number of index entries that compaction updates each time it takes the writer's lock.
 const PUBLISH_SLICE: usize = 256;
-/// Maximum total size of the segments that one compaction reads, in bytes; a single segment may be larger.
-const MOST_READ: u64 = 1 << 30;
+/// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A single segment may be
+/// larger, and small segments may be added.
+const MOST_READ: u64 = 128 << 20;
 /// Minimum share of garbage in a segment, in percent. Segments with less are compacted only to free scarce disk space or
 /// memory.
 const LEAST_GARBAGE: u64 = 10;
@@ -131,7 +132,8 @@ impl EngineInner {
         let copied = victims
             .iter()
             .try_fold(true, |going, victim| -> Result<bool> {
-                Ok(going && self.copy_live(victims, victim, &mut output, &mut plan, pace)?)
+                let mut copy = || self.copy_live(victims, victim, &mut output, &mut plan, pace);
+                Ok(going && copy().map_err(|error| self.skip_if_damaged(victim, error))?)
             });
         if !matches!(copied, Ok(true)) {
             output.into_iter().for_each(Output::abandon);
@@ -254,6 +256,7 @@ impl EngineInner {
         let mut candidates: Vec<_> = sealed
             .into_iter()
             .filter(|segment| is_wasteful(segment) || (scarce.is_none() && is_small(segment)))
+            .filter(|segment| !segment.is_damaged())
             // Skip a segment if it contains superseded records that the oldest open snapshot still needs.
             .filter(|segment| {
                 let pinned = *lock(&segment.pinned_by);
@@ -267,24 +270,29 @@ impl EngineInner {
             })
             .cloned()
             .collect();
-        candidates.sort_by_cached_key(|segment| {
-            std::cmp::Reverse((is_wasteful(segment), share(segment)))
-        });
-        if !candidates.first().is_some_and(|first| is_wasteful(first)) {
+        if !candidates.iter().any(|segment| is_wasteful(segment)) {
             return Vec::new();
         }
+        // A segment whose copy does not fit on the disk must not keep the others from being compacted.
+        let available = self.options.files.space(&self.dir).available;
+        let space = available.saturating_add(self.reserve.usable_bytes(Purpose::Essential));
+        candidates.sort_by_cached_key(|segment| {
+            let fits = segment.live_bytes() <= space;
+            std::cmp::Reverse((is_wasteful(segment), fits, share(segment)))
+        });
         // If disk space is scarce, copy the records of only one segment.
         let mut room = scarce.map_or(self.options.segment_bytes as i64, |_| 1);
         let mut read = 0;
         candidates
             .into_iter()
-            .take_while(|segment| {
-                // Limit the total size of the segments: if all their records are live, the output is as large as they
-                // are, and offsets in the output have only 32 bits.
-                read += segment.size();
-                let fits = room > 0 && (read <= MOST_READ || read == segment.size());
-                room -= segment.live.load(Ordering::Relaxed).max(0);
-                fits
+            .filter(|segment| {
+                let fits = read == 0 || read + segment.size() <= MOST_READ || is_small(segment);
+                let is_taken = fits && room > 0;
+                if is_taken {
+                    read += segment.size();
+                    room -= segment.live_bytes() as i64;
+                }
+                is_taken
             })
             .take(64)
             .collect()
@@ -570,5 +578,40 @@ impl CopyStep<'_, '_> {
         }
         let output = self.output.as_mut().expect("set above");
         Ok((output.header.id, output.push(&placed.record)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Engine;
+    use crate::file::fault::FaultFs;
+    use crate::kvs::{LogEngine, Options};
+
+    #[test]
+    fn compaction_keeps_at_most_three_segments_in_memory() {
+        let options = Options {
+            files: Arc::new(FaultFs::new()),
+            background: false,
+            reserve_bytes: 0,
+            ..Options::default()
+        };
+        let segment_bytes = options.segment_bytes;
+        let engine = LogEngine::open("/data".as_ref(), options).unwrap();
+        let shared = &engine.shared;
+        for _ in 0..20 {
+            engine.put(b"key", b"value").unwrap();
+            let rotation = lock(&shared.rotation);
+            shared.rotate(&rotation, Purpose::Growth, 0).unwrap();
+        }
+        shared.commit(false).unwrap();
+        // Pretend that the segments without live records are full.
+        for segment in &shared.segments.all()[..19] {
+            segment.len.store(segment_bytes, Ordering::Relaxed);
+        }
+        let victims = shared.victims();
+        let bytes: u64 = victims.iter().map(|segment| segment.size()).sum();
+        assert!(bytes <= 3 * segment_bytes, "{} segments", victims.len());
+        assert_eq!(victims.last().unwrap().id(), 20, "a small segment is added");
     }
 }

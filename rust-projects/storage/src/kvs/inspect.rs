@@ -344,6 +344,11 @@ fn inspect_segment(
         (is_tail, may_be_torn),
         findings,
     );
+    // The frames are intact if the unreadable blocks contained only zeros.
+    if fate == Fate::Keep && !unreadable.is_empty() {
+        let until = found.len;
+        fate = Fate::Rebuild { header, until };
+    }
     if let Some(hint) = hint {
         report.hint = match used {
             Some(_) => HintState::Used,

@@ -224,11 +224,15 @@ impl EngineInner {
             }
             let hinted = segment.hinted.load(Ordering::Relaxed);
             if !hinted && segment.is_sealed() && segment.id() != active {
+                if segment.is_damaged() {
+                    continue;
+                }
                 let _housekeeping = lock(&self.housekeeping);
                 let files = &*self.options.files;
                 // Compaction may have removed the segment in the meantime.
                 let is_removed = !files.exists(&segment.path)?;
-                let done = is_removed || write_hint(files, segment, &self.reserve)?;
+                let skip = |error| self.skip_if_damaged(segment, error);
+                let done = is_removed || write_hint(files, segment, &self.reserve).map_err(skip)?;
                 segment.hinted.store(done, Ordering::Relaxed);
             }
         }

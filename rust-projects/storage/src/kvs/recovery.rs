@@ -236,7 +236,9 @@ fn read_hint(
     if !files.exists(&path)? {
         return Ok(None);
     }
-    Ok(Hint::decode(files.read(&path)?, header, len))
+    // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
+    let (bytes, _) = super::inspect::read_readable(files, &path)?;
+    Ok(Hint::decode(bytes, header, len))
 }
 
 /// Seals all log segments except `tail`: after a crash, the segment before the newest one may lack its footer.

@@ -1,11 +1,13 @@
 //! Scrubbing: reads all values slowly from their files and verifies their checksums. This finds damage in values that clients rarely read.
 
+use std::io::ErrorKind;
 use std::ops::Bound;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use rustix::io::Errno;
 
 use super::read::Scan;
+use super::segment::Segment;
 use super::shared::{EngineInner, lock};
 use crate::{Direction, Error, KeyRange};
 
@@ -54,7 +56,8 @@ impl Scrubber {
                 return STEP_PAUSE;
             }
         }
-        if !self.found_damage {
+        let segments = engine.segments.all();
+        if !self.found_damage && !segments.iter().any(|segment| segment.is_damaged()) {
             // Clients have overwritten or deleted the values that an earlier pass found damaged.
             *lock(&engine.damage) = None;
         }
@@ -63,17 +66,33 @@ impl Scrubber {
     }
 }
 
-/// Turns EIO, with which a disk reports an unreadable sector, into [`Error::Corrupt`].
+/// Turns a failed read into [`Error::Corrupt`] if the sector is unreadable (EIO), or if the file is too short.
 fn unreadable_as_damage(error: Error, offset: u32) -> Error {
     match &error {
-        Error::Io { path, source, .. } if Errno::from_io_error(source) == Some(Errno::IO) => {
-            Error::corrupt(path, offset.into(), "the disk cannot read the value")
+        Error::Io {
+            op: "read",
+            path,
+            source,
+        } if Errno::from_io_error(source) == Some(Errno::IO)
+            || source.kind() == ErrorKind::UnexpectedEof =>
+        {
+            Error::corrupt(path, offset.into(), format!("cannot read it: {source}"))
         }
         _ => error,
     }
 }
 
 impl EngineInner {
+    /// Makes background work skip `segment` for some time if `error` shows that it is damaged, so that the work on the
+    /// other segments continues. Returns the error.
+    pub(super) fn skip_if_damaged(&self, segment: &Segment, error: Error) -> Error {
+        let error = unreadable_as_damage(error, 0);
+        if self.record_damage(&error) {
+            *lock(&segment.damaged_at) = Some(Instant::now());
+        }
+        error
+    }
+
     /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged file.
     #[cold]
     pub(super) fn record_damage(&self, error: &Error) -> bool {

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
 use bytes::Bytes;
@@ -12,6 +13,7 @@ use super::format::{
     self, CHECK_LEN, FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, LAYOUT, SegmentKind,
 };
 use super::index::Version;
+use super::shared::lock;
 use crate::file::{self, File, FileSystem};
 use crate::log::{self, Piece, Pieces, salt};
 use crate::{Error, Result, Seq};
@@ -22,6 +24,8 @@ pub(super) use crate::log::{segment_id, segment_path, temporary_path};
 /// Maximum number of complete segments whose files stay open. The file of any further segment is opened for each read,
 /// so that a large store does not reach the limit on open files.
 pub(super) const MAX_OPEN_FILES: usize = 128;
+/// Time for which background work skips a damaged segment. The next read may succeed, for example if a cable was loose.
+const DAMAGE_PAUSE: Duration = Duration::from_secs(600);
 
 /// The access to the file of a segment.
 #[derive(Debug)]
@@ -56,6 +60,8 @@ pub(super) struct Segment {
     /// Position of the oldest snapshot for which compaction had to keep superseded records in this segment; `None` if
     /// it kept no such records.
     pub(super) pinned_by: Mutex<Option<Seq>>,
+    /// Time at which background work last found this segment damaged.
+    pub(super) damaged_at: Mutex<Option<Instant>>,
     /// Blocks of this segment in the cache; set by the first read through the cache.
     blocks: OnceLock<Arc<Blocks>>,
 }
@@ -104,6 +110,7 @@ impl Segment {
             sealed: AtomicBool::new(false),
             hinted: AtomicBool::new(false),
             pinned_by: Mutex::new(None),
+            damaged_at: Mutex::new(None),
             blocks: OnceLock::new(),
         }
     }
@@ -189,6 +196,11 @@ impl Segment {
     pub(super) fn set_record_bytes(&self, bytes: u64) {
         self.overhead
             .store(self.size().saturating_sub(bytes), Ordering::Relaxed);
+    }
+
+    /// Returns whether background work has recently found this segment damaged.
+    pub(super) fn is_damaged(&self) -> bool {
+        lock(&self.damaged_at).is_some_and(|at| at.elapsed() < DAMAGE_PAUSE)
     }
 
     pub(super) fn is_sealed(&self) -> bool {
