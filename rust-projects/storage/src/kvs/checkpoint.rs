@@ -76,6 +76,7 @@ impl EngineInner {
             let source = std::io::Error::from(std::io::ErrorKind::DirectoryNotEmpty);
             return Err(Error::io("write a checkpoint to", dir, source));
         }
+        let _checkpointing = lock(&self.checkpointing);
         // Compaction must not replace segments while their files are being linked.
         let _housekeeping = lock(&self.housekeeping);
         let active = Arc::clone(&lock(&self.writer).active);

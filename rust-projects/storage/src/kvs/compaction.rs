@@ -92,6 +92,8 @@ impl EngineInner {
     /// Compacts some segments if there is enough garbage, and returns whether it did. `pace` limits the speed and can
     /// cancel the work.
     pub(super) fn compact(&self, pace: Pace<'_>) -> Result<bool> {
+        // Let a waiting checkpoint go first.
+        drop(lock(&self.checkpointing));
         let mut replaced = lock(&self.housekeeping);
         // Removing the files may have failed after an earlier compaction: try again.
         self.remove_replaced(&mut replaced)?;
@@ -584,9 +586,40 @@ impl CopyStep<'_, '_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Engine;
+    use crate::file::FileSystem;
     use crate::file::fault::FaultFs;
     use crate::kvs::{LogEngine, Options};
+    use crate::{Checkpoint, Engine};
+
+    #[test]
+    fn checkpoint_waits_for_only_one_round_of_compaction() {
+        let disk = FaultFs::new();
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            segment_bytes: 100,
+            ..Options::small()
+        };
+        let engine = LogEngine::open("/data".as_ref(), options).unwrap();
+        // One round takes at most 64 segments.
+        (0..100).for_each(|_| engine.put(b"key", &[7; 100]).unwrap());
+        let shared = &engine.shared;
+        std::thread::scope(|scope| {
+            let started = std::sync::Once::new();
+            let start_checkpoint = |_| {
+                started.call_once(|| {
+                    scope.spawn(|| engine.checkpoint("/copy".as_ref()).unwrap());
+                    while shared.checkpointing.try_lock().is_ok() {
+                        std::thread::yield_now();
+                    }
+                });
+                true
+            };
+            assert!(shared.compact(&start_checkpoint).unwrap());
+            let is_copied = |_| disk.exists("/copy/KEYPROOF".as_ref()).unwrap();
+            assert!(shared.compact(&is_copied).unwrap());
+        });
+    }
 
     #[test]
     fn compaction_keeps_at_most_three_segments_in_memory() {

@@ -131,6 +131,8 @@ struct Pacer<'a> {
     began: Instant,
     /// Time from `began` until compaction may continue without exceeding the configured rate.
     due: Cell<Duration>,
+    /// The last result of [`Pacer::is_urgent`], and the value of `due` until which it is used.
+    urgent: Cell<(bool, Duration)>,
     /// Time of the last sync for [`SyncPolicy::Interval`]. A compaction can take much longer than the interval.
     synced: &'a Cell<Instant>,
 }
@@ -141,6 +143,7 @@ impl<'a> Pacer<'a> {
             shared,
             began: Instant::now(),
             due: Cell::new(Duration::ZERO),
+            urgent: Cell::default(),
             synced,
         }
     }
@@ -148,7 +151,11 @@ impl<'a> Pacer<'a> {
     fn spend(&self, bytes: u64) -> bool {
         self.shared.sync_if_due(self.synced);
         let rate = self.shared.options.compaction_bytes_per_second.max(1);
-        let rate = if self.is_urgent() { rate * HURRY } else { rate };
+        // A look at all segments of a large store takes much longer than copying a small frame.
+        if self.due.get() >= self.urgent.get().1 {
+            self.urgent.set((self.is_urgent(), self.due.get() + TICK));
+        }
+        let rate = rate * if self.urgent.get().0 { HURRY } else { 1 };
         let now = self.began.elapsed();
         // If compaction was slower than the rate, for example because the disk was busy, it must not run faster
         // afterwards to make up for the lost time.

@@ -314,6 +314,7 @@ fn share(
         syncing: Mutex::new(()),
         rotation: Mutex::new(()),
         housekeeping: Mutex::new(None),
+        checkpointing: Mutex::new(()),
         waiting_tombstones: Mutex::new(Vec::new()),
         next_segment: AtomicU32::new(recovered.next_segment),
         applied: AtomicU64::new(recovered.seq),

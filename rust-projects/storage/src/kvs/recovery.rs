@@ -125,10 +125,9 @@ fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
         }
     }
     for hint in hints {
-        if !segments
-            .iter()
-            .any(|(_, segment)| hint_path(segment) == hint)
-        {
+        let segment = hint.with_extension("segment");
+        let found = segments.binary_search_by_key(&&segment, |(_, path)| path);
+        if found.is_err() {
             files.remove(&hint)?;
         }
     }

@@ -60,6 +60,9 @@ pub(super) struct EngineInner {
     /// Held during compaction, checkpoints and the writing of hint files, so that compaction does not remove a file
     /// while it is read or linked. Contains the segments that compaction replaced but could not remove.
     pub(super) housekeeping: Mutex<Option<Replaced>>,
+    /// Held by a checkpoint, also while it waits for `housekeeping`. That mutex is unfair: continuous compaction would
+    /// take it again and again.
+    pub(super) checkpointing: Mutex<()>,
     /// Tombstones that no longer hide a record on disk but that an open snapshot needs.
     pub(super) waiting_tombstones: Mutex<Vec<(Bytes, Version)>>,
     /// Error of the last round of background work; `None` if it succeeded.
