@@ -125,10 +125,9 @@ fn clean_up(files: &dyn FileSystem, dir: &Path) -> Result<Vec<(u32, PathBuf)>> {
         }
     }
     for hint in hints {
-        if !segments
-            .iter()
-            .any(|(_, segment)| hint_path(segment) == hint)
-        {
+        let segment = hint.with_extension("segment");
+        let found = segments.binary_search_by_key(&&segment, |(_, path)| path);
+        if found.is_err() {
             files.remove(&hint)?;
         }
     }
@@ -236,7 +235,9 @@ fn read_hint(
     if !files.exists(&path)? {
         return Ok(None);
     }
-    Ok(Hint::decode(files.read(&path)?, header, len))
+    // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
+    let (bytes, _) = super::inspect::read_readable(files, &path)?;
+    Ok(Hint::decode(bytes, header, len))
 }
 
 /// Seals all log segments except `tail`: after a crash, the segment before the newest one may lack its footer.
