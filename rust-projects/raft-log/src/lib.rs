@@ -19,8 +19,8 @@
 //!
 //! # Limits
 //!
-//! The log knows nothing of leaders and commits, and does not decide when to purge. It reads nothing back after
-//! opening, because the core keeps all entries that are not purged in memory. Damage to the data that was synced last
+//! The log knows nothing of leaders and commits, and does not decide when to purge. After opening, it reads entries
+//! only for a follower that catches up ([`RaftLog::keep_purged`]); the core has all others in memory. Damage to the data that was synced last
 //! before a crash looks like a torn tail, since no later frame records this data as durable (*Protocol-Aware Recovery*,
 //! FAST 2018, section 3.3.3); it is cut off and reported.
 //!
@@ -41,6 +41,7 @@
 
 mod error;
 mod group;
+mod kept;
 mod log;
 mod open;
 mod options;
@@ -51,6 +52,7 @@ mod replay;
 mod segments;
 
 pub use error::{Error, Result};
+pub use kept::EntryReader;
 pub use log::{RaftLog, Stats};
 pub use options::Options;
 pub use record::FORMAT;

@@ -13,6 +13,7 @@ use storage::log::{
 use storage::{Identity, Owner};
 
 use crate::group::{Extent, GroupState};
+use crate::kept::Kept;
 use crate::open::{Opened, disk_full, open};
 use crate::record::{BATCH, Change, FORMAT, Place, STATE, put_record, put_state};
 use crate::segments::{Closed, Directory, Segment, damage};
@@ -33,6 +34,7 @@ const KEEP: usize = 1 << 20;
 pub struct RaftLog {
     pub(crate) directory: Directory,
     pub(crate) groups: BTreeMap<GroupId, GroupState>,
+    pub(crate) kept: BTreeMap<GroupId, Kept>,
     /// Damage that may have destroyed all records of groups that are missing in `groups`; `None` if `groups` is
     /// complete.
     pub(crate) unlisted: Option<Place>,
@@ -95,6 +97,7 @@ impl RaftLog {
         let mut log = Self {
             directory,
             groups: outcome.groups,
+            kept: BTreeMap::new(),
             unlisted: outcome.unlisted,
             seq: outcome.seq,
             durable: outcome.seq,
@@ -263,6 +266,9 @@ impl RaftLog {
         let segment = self.active.id();
         for (group, change) in changes {
             let state = self.groups.entry(*group).or_default();
+            if let (Change::Purge(base), Some(kept)) = (change, self.kept.get_mut(group)) {
+                kept.add(&state.runs, base.last.index);
+            }
             state.apply(change, segment, seq);
         }
         if frame.capacity() <= KEEP {

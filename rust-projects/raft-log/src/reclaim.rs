@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use raft::{Entry, Index};
 use storage::log::{SegmentHeader, segment_path};
 
+use crate::kept;
 use crate::record::{Change, LAYOUT, Place};
 use crate::segments::{Closed, Content, Part, damage, scan};
 use crate::{Error, GroupId, RaftLog, Result};
@@ -53,6 +54,7 @@ impl RaftLog {
     pub(crate) fn remove_unneeded(&mut self) -> Result<usize> {
         self.check_poison()?;
         let runs = self.groups.values().flat_map(|group| &group.runs);
+        let runs = runs.chain(kept::runs(&self.kept));
         let needed = runs.map(|run| run.segment).min().unwrap_or(u32::MAX);
         let count = self.closed.iter().take_while(|s| s.id < needed).count();
         let begins_log = |count: &usize| self.closed.get(*count).is_none_or(|s| s.has_state);
@@ -72,7 +74,7 @@ impl RaftLog {
     fn is_excessive(&self) -> bool {
         let closed: u64 = self.closed.iter().map(|segment| segment.len).sum();
         let most = EXCESS * (self.stats().live_bytes + self.directory.options.segment_bytes);
-        closed > most
+        closed > most && kept::runs(&self.kept).next().is_none()
     }
 
     /// Writes the entries of the oldest segment again at the end of the log. Returns `false` and does nothing if a
@@ -89,7 +91,8 @@ impl RaftLog {
         if lagging.iter().any(|(_, state)| state.damage.is_some()) {
             return Ok(false);
         }
-        let (mut found, bad) = self.read_entries(oldest)?;
+        let path = segment_path(&self.directory.path, oldest);
+        let (mut found, bad) = decode_entries(&self.directory.files.read(&path)?);
         let bad = bad.unwrap_or((0, "entries of the segment are missing".into()));
         let mut changes = Vec::new();
         for (group, state) in lagging {
@@ -104,42 +107,6 @@ impl RaftLog {
         Ok(true)
     }
 
-    /// Returns the entries in a segment and the location of its first damage. If there are several entries with the
-    /// same index, returns only the last one.
-    fn read_entries(&self, id: u32) -> Result<(Entries, Option<(u64, String)>)> {
-        let bytes = self
-            .directory
-            .files
-            .read(&segment_path(&self.directory.path, id))?;
-        let header = SegmentHeader::decode(&bytes, &LAYOUT);
-        let header = header.map_err(|what| self.damaged(id, (0, what)))?;
-        let mut found = BTreeMap::new();
-        let mut bad = None;
-        for part in scan(&bytes, header.salt).0 {
-            let records = match part {
-                Part::Frame {
-                    content: Content::Batch(records),
-                    ..
-                } => records,
-                Part::Frame { .. } => continue,
-                Part::Bad { offset, what, .. } => {
-                    bad.get_or_insert((offset, what));
-                    continue;
-                }
-            };
-            for record in records {
-                let entries = match record.change {
-                    Change::Write { entries, .. } => entries.into_owned(),
-                    Change::Moved(entries) => entries,
-                    Change::Purge(_) | Change::Remove => continue,
-                };
-                let place = |entry: &Entry| (record.group, entry.id.index);
-                found.extend(entries.into_iter().map(|entry| (place(&entry), entry)));
-            }
-        }
-        Ok((found, bad))
-    }
-
     fn damaged(&self, segment: u32, (offset, what): (u64, String)) -> Error {
         let place = Place {
             segment,
@@ -148,4 +115,38 @@ impl RaftLog {
         };
         Error::Damaged(damage(&self.directory.path, &place))
     }
+}
+
+/// Returns the entries in the bytes of a segment and the location of its first damage. If there are several entries with
+/// the same index, returns only the last one.
+pub(crate) fn decode_entries(bytes: &[u8]) -> (Entries, Option<(u64, String)>) {
+    let header = match SegmentHeader::decode(bytes, &LAYOUT) {
+        Ok(header) => header,
+        Err(what) => return (BTreeMap::new(), Some((0, what))),
+    };
+    let mut found = BTreeMap::new();
+    let mut bad = None;
+    for part in scan(bytes, header.salt).0 {
+        let records = match part {
+            Part::Frame {
+                content: Content::Batch(records),
+                ..
+            } => records,
+            Part::Frame { .. } => continue,
+            Part::Bad { offset, what, .. } => {
+                bad.get_or_insert((offset, what));
+                continue;
+            }
+        };
+        for record in records {
+            let entries = match record.change {
+                Change::Write { entries, .. } => entries.into_owned(),
+                Change::Moved(entries) => entries,
+                Change::Purge(_) | Change::Remove => continue,
+            };
+            let place = |entry: &Entry| (record.group, entry.id.index);
+            found.extend(entries.into_iter().map(|entry| (place(&entry), entry)));
+        }
+    }
+    (found, bad)
 }

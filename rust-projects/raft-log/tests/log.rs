@@ -369,3 +369,58 @@ fn log_without_entries_takes_little_disk_space() {
     assert_eq!(log.reclaim().unwrap(), 1);
     assert!(disk.used_bytes() < 200_000);
 }
+
+/// Returns a log whose entries 1 to 300 are purged. Those from 101 on are kept, and 200 was overwritten once.
+fn with_kept_entries(disk: &FaultFs) -> RaftLog {
+    let (mut log, _) = open(disk).unwrap();
+    log.keep_purged(1, Some(101));
+    for index in 1..=300 {
+        if index == 200 {
+            log.append(&[(1, entries(2, [index]))]).unwrap();
+        }
+        log.append(&[(1, entries(1, [index]))]).unwrap();
+        if index % 7 == 0 || index == 300 {
+            log.purge(&[(1, id(1, index), members([1]))]).unwrap();
+            log.reclaim().unwrap();
+        }
+    }
+    log
+}
+
+#[test]
+fn kept_entries_are_readable_until_they_are_released() {
+    let disk = FaultFs::new();
+    let mut log = with_kept_entries(&disk);
+    assert!(log.reader(1, 1..=300).is_none());
+    let mut found = Vec::new();
+    while found.len() < 200 {
+        let reader = log.reader(1, 101 + found.len() as u64..=300);
+        found.extend(reader.unwrap().read().unwrap());
+    }
+    assert_eq!(found, entries(1, 101..=300).entries);
+    assert!(log.stats().segments > 3);
+    while log.keep_purged(1, None) {
+        assert!(log.reclaim().unwrap() <= 1);
+    }
+    assert_eq!(log.stats().segments, 1);
+}
+
+#[test]
+fn reopened_log_removes_the_kept_entries() {
+    let disk = FaultFs::new();
+    with_kept_entries(&disk).close().unwrap();
+    let (mut log, recovered) = open(&disk).unwrap();
+    assert!(recovered.damage.is_empty() && recovered.groups[&1].entries.is_empty());
+    log.reclaim().unwrap();
+    assert_eq!(log.stats().segments, 1);
+}
+
+#[test]
+fn kept_entries_are_not_read_from_a_damaged_segment() {
+    let disk = FaultFs::new();
+    let log = with_kept_entries(&disk);
+    let file = disk.open(&segments(&disk)[0]).unwrap();
+    file.write_all_at(b"damage", 40).unwrap();
+    let read = log.reader(1, 101..=101).unwrap().read();
+    assert!(matches!(read, Err(Error::Damaged(_))), "{read:?}");
+}

@@ -181,9 +181,11 @@ impl Cluster {
         };
         count(&seen, &mut self.counters);
         self.invariants.check(&seen, &mut self.counters)?;
+        let first_kept = running.replica.first_kept();
         if let Some(job) = running.replica.take_job() {
             self.run_job(id, job);
         }
+        self.node_mut(id).disk.keep_purged(first_kept);
         self.carry_out(id, actions);
         self.plan_tick(id);
         Ok(())
@@ -243,6 +245,15 @@ impl Cluster {
         }
         if let Some(index) = actions.flush {
             self.flush(id, index);
+        }
+        for (to, indexes) in actions.load {
+            let entries = self.node_mut(id).disk.read(indexes);
+            if !entries.is_empty() {
+                self.counters.add(Sometimes::EntriesLoaded);
+            }
+            let done = self.now + self.random.micros(10, 20_000);
+            let event = LocalEvent::Feed(Event::Loaded { to, entries });
+            self.plan(done, id, self.node(id).boot, event);
         }
         if let Some((last, configuration)) = actions.purge {
             let purged = self.node_mut(id).disk.purge(last, &configuration);

@@ -38,6 +38,7 @@ sometimes! {
     CrashWhileStaging "receiver crashed while it received a snapshot",
     CrashBeforeSwitch "receiver crashed between the end of a snapshot and its installation",
     WentOnBehindSnapshot "entry written directly after an installed snapshot",
+    EntriesLoaded "compacted entries read from the disk for a follower",
     CommittedAcrossTerms "entry committed by the leader of a later term",
     EnteredJoint "membership change started",
     LeftJoint "membership change completed",

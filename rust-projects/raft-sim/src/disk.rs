@@ -2,9 +2,10 @@
 //!
 //! The cluster decides when a write becomes durable and when the server learns of it. The disk decides which writes survive a crash.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
 
-use raft::{Configuration, LogId, SnapshotMeta, Start, Write, WriteNumber};
+use raft::{Configuration, Entry, Index, LogId, SnapshotMeta, Start, Write, WriteNumber};
 use replica::Recovered;
 
 use crate::random::Random;
@@ -39,6 +40,12 @@ pub trait LogDisk: std::fmt::Debug {
     /// # Errors
     /// Returns [`DiskFailed`] if the disk is full or the power fails.
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed>;
+
+    /// Keeps the entries from index `first` on readable after their purge, or no entries if `first` is `None`.
+    fn keep_purged(&mut self, _first: Option<Index>) {}
+
+    /// Returns the first of the entries `indexes`, or none if they cannot be read.
+    fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry>;
 
     /// Makes at least all writes up to number `up_to` durable.
     ///
@@ -78,6 +85,8 @@ enum Pending {
 pub struct MemoryDisk {
     durable: Start,
     pending: VecDeque<Pending>,
+    /// All entries that were in the log since the start of the server, including the purged ones.
+    entries: BTreeMap<Index, Entry>,
     full: bool,
     /// Number of operations until the power fails; `None` if no power failure is planned.
     power_left: Option<u64>,
@@ -117,9 +126,14 @@ impl MemoryDisk {
     }
 }
 
+fn with_index(entry: &Entry) -> (Index, Entry) {
+    (entry.id.index, entry.clone())
+}
+
 impl LogDisk for MemoryDisk {
     fn open(&mut self) -> Result<Recovered, DiskFailed> {
         let log = self.durable.clone();
+        self.entries = log.entries.iter().map(with_index).collect();
         Ok(Recovered {
             hard_state: log.hard_state,
             compacted: log.compacted,
@@ -134,7 +148,14 @@ impl LogDisk for MemoryDisk {
             return Err(DiskFailed::Full);
         }
         self.pending.push_back(Pending::Write(write.clone()));
+        self.entries.extend(write.entries.iter().map(with_index));
         Ok(())
+    }
+
+    fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry> {
+        // Return only a few entries, so that a follower needs several parts.
+        let entries = indexes.map_while(|index| self.entries.get(&index).cloned());
+        entries.take(8).collect()
     }
 
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed> {

@@ -1,10 +1,11 @@
 //! The Raft log of a real node (crate `raft-log`) on a simulated file system. When the power fails, the file system loses parts of the data that was
 //! not synced.
 
+use std::ops::RangeInclusive;
 use std::path::Path;
 use std::sync::Arc;
 
-use raft::{Configuration, LogId, SnapshotMeta, Write, WriteNumber};
+use raft::{Configuration, Entry, Index, LogId, SnapshotMeta, Write, WriteNumber};
 use raft_log::{Error, GroupId, Health, Options, RaftLog};
 use replica::Recovered;
 use storage::file::fault::{CrashMode, FaultFs, Tearing};
@@ -109,6 +110,16 @@ impl LogDisk for FileDisk {
         let reclaimed = purged.and_then(|_| log.reclaim());
         reclaimed.map_err(|error| self.failed(&error))?;
         Ok(())
+    }
+
+    fn keep_purged(&mut self, first: Option<Index>) {
+        self.log().keep_purged(GROUP, first);
+    }
+
+    fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry> {
+        let reader = self.log().reader(GROUP, indexes);
+        let entries = reader.and_then(|reader| reader.read().ok());
+        entries.unwrap_or_default()
     }
 
     fn sync(&mut self, _: WriteNumber) -> Result<(), DiskFailed> {

@@ -133,6 +133,7 @@ pub(crate) fn kind(event: &Event) -> u64 {
         Event::Transfer { client, to } => 10 | to << 8 | client << 16,
         Event::Order(client, _) => 11 | client << 8,
         Event::Executed(_) => 20,
+        Event::Loaded { to, entries } => 16 | to << 8 | (entries.len() as u64) << 16,
         Event::Stop => 12,
         Event::Removed => 13,
         Event::Decided(decided) => 14 | (decided.len() as u64) << 8,

@@ -224,6 +224,7 @@ impl Core {
             Input::Persisted(number) => self.persisted(number),
             Input::SnapshotTaken(snapshot) => self.snapshot_taken(snapshot),
             Input::SnapshotSent { to, delivered } => self.snapshot_sent(to, delivered),
+            Input::Loaded { to, entries } => self.loaded(to, entries),
             Input::Compact(index) => self.compact(index),
             Input::Campaign => self.campaign(),
             Input::Heartbeat => self.heartbeat(),

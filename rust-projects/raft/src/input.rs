@@ -1,6 +1,7 @@
 //! The inputs and outputs of the consensus core.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -44,6 +45,13 @@ pub enum Input {
         to: NodeId,
         /// True if the receiver got the complete snapshot.
         delivered: bool,
+    },
+    /// The answer to [`Outputs::load`].
+    Loaded {
+        /// The follower that needs the entries.
+        to: NodeId,
+        /// The first of the requested entries, in order; none if they cannot be read.
+        entries: Vec<Entry>,
     },
     /// A request to delete the log up to this index. Only applied entries are deleted.
     Compact(Index),
@@ -118,4 +126,6 @@ pub struct Outputs {
     pub proposed: Option<Result<LogId, Refused>>,
     /// True if the caller should take a new snapshot, because a peer needs compacted entries and no snapshot covers them.
     pub snapshot_wanted: bool,
+    /// Followers that need these entries of [`crate::Core::keep_entries`]. The caller reads some of them, and passes [`Input::Loaded`].
+    pub load: Vec<(NodeId, RangeInclusive<Index>)>,
 }

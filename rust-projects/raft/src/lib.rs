@@ -40,7 +40,9 @@
 //! A leader sends entries before its own write is durable, so that the disks of the leader and the followers work at the same time. Votes and
 //! acknowledgements are sent only after the sender's own write is durable. The modules follow the parts of the paper: `election`, `replication`,
 //! `membership`, `snapshot` and `reads`. `receive` has the rules on terms that hold for every message; `log`, `writes` and `progress` hold the data.
+//! `catch_up` sends compacted entries from the disk.
 
+mod catch_up;
 mod configuration;
 mod core;
 mod election;

@@ -5,8 +5,8 @@
 //!   compacted   |  in memory
 //! ```
 //!
-//! All entries that are not compacted stay in memory, so the server never has to read entries from its disk. The crate `replica` limits the size of
-//! the log by compaction.
+//! All entries that are not compacted stay in memory, so only the module `catch_up` needs entries from the disk. The crate `replica` limits the
+//! size of the log by compaction.
 
 use std::collections::VecDeque;
 

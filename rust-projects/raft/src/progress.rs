@@ -11,7 +11,9 @@
 //! ```
 
 use std::collections::VecDeque;
+use std::ops::RangeInclusive;
 
+use crate::catch_up::Kept;
 use crate::log::Log;
 use crate::{Index, LogId, Message, SnapshotMeta, Time};
 
@@ -56,6 +58,8 @@ pub(crate) struct Progress {
     pub(crate) heard: Time,
     /// The time of the follower's last accepted keep-alive.
     pub(crate) kept_alive: Time,
+    /// Set while the caller keeps compacted entries for the follower.
+    pub(crate) kept: Option<Kept>,
 }
 
 impl Progress {
@@ -69,6 +73,7 @@ impl Progress {
             round: 0,
             heard: now,
             kept_alive: now,
+            kept: None,
         }
     }
 
@@ -85,10 +90,19 @@ impl Progress {
         if self.is_full(flow) {
             return Next::Nothing;
         }
-        let Some(term) = log.term_at(self.next - 1) else {
+        let source = match &mut self.kept {
+            Some(kept) if self.next <= log.start().index && kept.covers(self.next) => {
+                match kept.part_with(self.next) {
+                    Some(part) => part,
+                    None => return kept.load(self.next, log).map_or(Next::Nothing, Next::Load),
+                }
+            }
+            _ => log,
+        };
+        let Some(term) = source.term_at(self.next - 1) else {
             return self.next_snapshot(log, snapshot);
         };
-        let entries = log.slice(self.next, flow.max_message_bytes);
+        let entries = source.slice(self.next, flow.max_message_bytes);
         if entries.is_empty() && !probe && self.state == State::Replicate {
             return Next::Nothing;
         }
@@ -219,6 +233,8 @@ pub(crate) enum Next {
     Message(Message),
     /// The follower needs compacted entries, and there is no suitable snapshot to send.
     SnapshotWanted,
+    /// The follower needs these compacted entries, which the caller has kept.
+    Load(RangeInclusive<Index>),
 }
 
 #[cfg(test)]

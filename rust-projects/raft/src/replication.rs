@@ -88,6 +88,7 @@ impl Core {
                     self.out.snapshot_wanted = true;
                     return;
                 }
+                Next::Load(indexes) => return self.out.load.push((peer, indexes)),
                 Next::Nothing => return,
             }
             probe = false;

@@ -1,11 +1,12 @@
 //! The input and output of a replica: events, actions, messages and answers.
 
 use std::collections::BTreeSet;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
 use raft::{
-    Configuration, Envelope, Index, LogId, NodeId, Refused, Term, Time, Write, WriteNumber,
+    Configuration, Entry, Envelope, Index, LogId, NodeId, Refused, Term, Time, Write, WriteNumber,
 };
 use wire::Reply;
 
@@ -63,6 +64,13 @@ pub enum Event {
         to: NodeId,
         /// True if the receiver got the complete snapshot.
         delivered: bool,
+    },
+    /// The answer to [`Actions::load`].
+    Loaded {
+        /// The follower that needs the entries.
+        to: NodeId,
+        /// The first of the requested entries, in order; none if they cannot be read.
+        entries: Vec<Entry>,
     },
     /// A request to change the members of the cluster.
     Change {
@@ -161,12 +169,15 @@ pub struct Actions {
     pub answers: Vec<(Client, Answer)>,
     /// The engine must make its data durable. The caller then passes [`Event::Flushed`] with this index.
     pub flush: Option<Index>,
-    /// The caller should delete the log on disk up to this entry. Contains the configuration at the entry.
+    /// The caller should delete the log on disk up to this entry. Contains the configuration at the entry. The entries from
+    /// [`crate::Replica::first_kept`] on must stay readable.
     pub purge: Option<(LogId, Configuration)>,
+    /// Followers that need these entries from the log on disk. The caller reads some of them, and passes [`Event::Loaded`].
+    pub load: Vec<(NodeId, RangeInclusive<Index>)>,
     /// The new list of all members with their addresses and versions, if it has changed in this step.
     pub registry: Option<Arc<Registry>>,
-    /// Followers that will need another snapshot, because more than [`Settings::pin_bytes`] were written since their last one. The caller should
-    /// warn the operator.
+    /// Followers that will need another snapshot, because the entries that they lack take too much disk space. The caller should warn the
+    /// operator.
     pub outrun: Vec<NodeId>,
     /// The caller should end the process after all other actions. Contains the reason.
     pub stop: Option<Stop>,
@@ -192,8 +203,8 @@ pub struct Settings {
     pub compact_bytes: usize,
     /// Number of bytes at the end of the applied log that are not compacted, so that followers that are slightly behind need no snapshot.
     pub keep_bytes: usize,
-    /// While a follower receives a snapshot, the log entries after the snapshot are kept for it. If they exceed this many bytes, they are compacted
-    /// anyway.
+    /// While a follower receives a snapshot, the log entries after the snapshot are kept on the disk for it. They may exceed the size of the data
+    /// by this many bytes.
     pub pin_bytes: usize,
     /// Time between two searches for expired keys. Only the leader searches.
     pub expiry_interval: Duration,

@@ -200,10 +200,11 @@ impl Replica {
             Event::Flushed(index) => self.flushed(index)?,
             Event::SnapshotSent { to, delivered } => {
                 if !delivered {
-                    self.upkeep.unpin(to);
+                    self.core.release_entries(to);
                 }
                 self.drive(Input::SnapshotSent { to, delivered })?;
             }
+            Event::Loaded { to, entries } => self.drive(Input::Loaded { to, entries })?,
             Event::Change {
                 client,
                 voters,
@@ -366,6 +367,7 @@ impl Replica {
         for read in out.reads {
             self.question_answered(read);
         }
+        self.actions.load.extend(out.load);
         if out.snapshot_wanted {
             self.take_snapshot()?;
         }
@@ -421,7 +423,7 @@ impl Replica {
 
     fn send(&mut self, envelope: Envelope) {
         if let Message::InstallSnapshot { snapshot, .. } = &envelope.message {
-            self.upkeep.pin(envelope.to, snapshot.last.index);
+            self.core.keep_entries(envelope.to, snapshot.last);
         }
         self.actions
             .messages

@@ -142,6 +142,7 @@ impl Replica {
                 .messages
                 .extend(peers.map(|peer| (peer, PeerMessage::Room(room))));
         }
+        self.release_kept_entries();
         self.trim_log(space);
         if std::mem::take(&mut self.disks.has_refused)
             && let Some(to) = self.leader_with_more_room()
@@ -150,6 +151,15 @@ impl Replica {
             let _ = self.propose(Input::Transfer(to))?;
         }
         Ok(())
+    }
+
+    /// Returns the maximum size in bytes of the compacted entries that are kept for a follower. If clients write more than the size of the data
+    /// during a snapshot, they write faster than the follower can receive. The entries never take more space than they leave free.
+    pub(crate) fn max_kept_bytes(&self) -> u64 {
+        let bytes = self.settings.pin_bytes as u64;
+        self.disks.own.map_or(bytes, |own| {
+            bytes.saturating_add(own.data_bytes).min(own.available)
+        })
     }
 
     /// Returns the number of bytes that accepted requests will write in addition to their arguments.

@@ -1,9 +1,7 @@
 //! Regular maintenance: deletes expired keys, makes the engine's data durable, compacts the log and compares the replicas' hashes.
 
-use std::collections::BTreeMap;
-
 use commands::clock::SAVE_INTERVAL_MS;
-use raft::{Core, Entry, Index, Input, LogId, NodeId, Time};
+use raft::{Core, Entry, Index, Input, LogId, Time};
 
 use crate::backlog;
 use crate::machine::MachineError;
@@ -27,9 +25,8 @@ pub(crate) struct Maintenance {
     pub(crate) trim_to: Option<Index>,
     /// Size of the applied entries in the log, in bytes.
     log_bytes: usize,
-    /// For each follower that is receiving a snapshot, the last log entry that it does not need any more. The entries after it are not compacted
-    /// until the follower has them.
-    pins: BTreeMap<NodeId, Index>,
+    /// The compactions whose entries are kept on the disk for a follower: the index of the last entry, and the size of the entries in bytes.
+    kept: Vec<(Index, usize)>,
 }
 
 impl Maintenance {
@@ -49,7 +46,7 @@ impl Maintenance {
             flushed: 0,
             trim_to: None,
             log_bytes,
-            pins: BTreeMap::new(),
+            kept: Vec::new(),
         }
     }
 
@@ -71,20 +68,9 @@ impl Maintenance {
     }
 
     /// Handles a change of leader. A new leader does not wait for the log entries that it proposed in an earlier term, because they may never be
-    /// applied. Log entries are no longer kept for followers that are receiving a snapshot, because the new leader sends entries to them.
+    /// applied.
     pub(crate) fn leader_changed(&mut self) {
         self.proposed = 0;
-        self.pins.clear();
-    }
-
-    /// Excludes the entries after `last` from compaction, because `peer` is receiving a snapshot that ends with the entry `last`.
-    pub(crate) fn pin(&mut self, peer: NodeId, last: Index) {
-        self.pins.insert(peer, last);
-    }
-
-    /// Allows the compaction of the entries that were kept for `peer`, because it did not receive its snapshot.
-    pub(crate) fn unpin(&mut self, peer: NodeId) {
-        self.pins.remove(&peer);
     }
 
     /// Resets the size of the log to 0, because a snapshot up to the entry at `index` has replaced the log.
@@ -161,7 +147,10 @@ impl Replica {
         };
         let configuration = self.core.configuration_at(last.index).clone();
         self.drive(Input::Compact(last.index))?;
-        self.upkeep.log_bytes = self.bytes_behind(0);
+        let rest = self.bytes_behind(0);
+        let bytes = std::mem::replace(&mut self.upkeep.log_bytes, rest).saturating_sub(rest);
+        self.upkeep.kept.push((last.index, bytes));
+        self.release_kept_entries();
         // Drop an older snapshot, because the log does not continue from it any more. It would also prevent the engine from deleting old data.
         self.snapshot
             .take_if(|snapshot| snapshot.meta.last.index < last.index);
@@ -169,8 +158,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Returns the last entry that can be deleted from the log. It must be durable in the engine, not among the latest entries that are usually kept,
-    /// and not needed by a follower that is receiving a snapshot.
+    /// Returns the last entry that can be deleted from the log. It must be durable in the engine, and not among the latest entries that are usually
+    /// kept.
     fn compaction_end(&mut self) -> Option<LogId> {
         let durable = self.upkeep.flushed.min(self.core.applied());
         let is_long = self.upkeep.log_bytes >= self.settings.compact_bytes;
@@ -186,28 +175,34 @@ impl Replica {
             .map(|entry| entry.id.index);
         let usual = is_long.then(move || before_tail.find(|&index| index <= durable));
         let early = self.upkeep.trim_to.take().map(|last| last.min(durable));
-        let behind_tail = usual.flatten().max(early)?;
-        let end = self.pinned(behind_tail).unwrap_or(behind_tail);
+        let end = usual.flatten().max(early)?;
         let term = self.core.term_at(end)?;
         (end > self.core.compacted().index).then(|| LogId::new(term, end))
     }
 
-    /// Returns the last entry that can be deleted without losing entries that a follower needs after it has received its snapshot. Returns `None` if
-    /// these followers do not need any entry up to `end`. Keeps at most `pin_bytes` bytes of entries for a follower.
-    fn pinned(&mut self, end: Index) -> Option<Index> {
-        let mut pins = std::mem::take(&mut self.upkeep.pins);
-        let matched: BTreeMap<_, _> = self.core.matched().collect();
-        pins.retain(|peer, pin| {
-            let Some(matched) = matched.get(peer) else {
-                return false;
-            };
-            *pin = (*pin).max(*matched);
-            let is_outrun = *pin < end && self.bytes_behind(*pin) > self.settings.pin_bytes;
-            self.actions.outrun.extend(is_outrun.then_some(*peer));
-            *pin < end && !is_outrun
-        });
-        self.upkeep.pins = pins;
-        self.upkeep.pins.values().min().copied()
+    /// Returns the index of the first entry that a follower needs after its snapshot. The caller must keep the entries from this one on
+    /// on its disk, also after [`crate::Actions::purge`].
+    #[must_use]
+    pub fn first_kept(&self) -> Option<Index> {
+        self.core.kept_entries().map(|(_, first)| first).min()
+    }
+
+    /// Stops keeping entries for the followers that have caught up, and for those whose entries take too much disk space.
+    pub(crate) fn release_kept_entries(&mut self) {
+        for (peer, first) in self.core.kept_entries().collect::<Vec<_>>() {
+            let has_caught_up = first > self.core.compacted().index
+                && self.core.matched().any(|found| found == (peer, first - 1))
+                && self.bytes_behind(first - 1) <= self.settings.keep_bytes;
+            let needed = self.upkeep.kept.iter().filter(|(last, _)| *last >= first);
+            let bytes: usize = needed.map(|(_, bytes)| bytes).sum();
+            let is_outrun = bytes as u64 > self.max_kept_bytes();
+            if has_caught_up || is_outrun {
+                self.core.release_entries(peer);
+            }
+            self.actions.outrun.extend(is_outrun.then_some(peer));
+        }
+        let first = self.first_kept().unwrap_or(Index::MAX);
+        self.upkeep.kept.retain(|(last, _)| *last >= first);
     }
 
     /// Returns the total size of the applied log entries after `index`, in bytes.

@@ -13,7 +13,7 @@ use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId};
 use replica::{
     Answer, Event, FORMAT, Member, MembershipError, Order, Recovered, Replica, Restore, Settings,
-    Stop,
+    Space, Stop,
 };
 use storage::{MemoryEngine, Reader};
 use support::{Cluster, request};
@@ -210,25 +210,75 @@ fn majority_check_excludes_servers_that_wait_for_a_snapshot() {
 }
 
 fn log_bytes(cluster: &Cluster, node: NodeId) -> usize {
-    let entries = cluster.servers[&node].core().entries();
-    entries.map(raft::Entry::size).sum()
+    cluster.logs[&node].values().map(raft::Entry::size).sum()
+}
+
+/// Delivers the snapshot of [`third_needs_a_snapshot`], and checks that the follower catches up.
+fn deliver_snapshot(cluster: &mut Cluster) {
+    for (from, to, message) in cluster.slow.take().unwrap() {
+        cluster.arrive(from, to, message);
+    }
+    cluster.pass(500);
+    let hash = |node| cluster.servers[&node].machine().hash();
+    assert_eq!(hash(3), hash(1));
+}
+
+/// Tells server 1 that it has much data, and that its disk has `available` bytes.
+fn measure(cluster: &mut Cluster, available: u64) {
+    let space = Space {
+        available,
+        data_bytes: 1 << 30,
+        ..Space::default()
+    };
+    cluster.step(1, Event::Space(space));
 }
 
 #[test]
-fn log_is_not_compacted_while_a_follower_gets_a_snapshot() {
+fn follower_needs_one_snapshot_despite_many_writes() {
+    let mut cluster = third_needs_a_snapshot();
+    measure(&mut cluster, 1 << 40);
+    for _ in 0..500 {
+        cluster.set("again");
+    }
+    assert!(log_bytes(&cluster, 1) > 2 * PIN_BYTES);
+    let in_memory = cluster.servers[&1].core().entries();
+    assert!(in_memory.map(raft::Entry::size).sum::<usize>() <= 1500);
+    deliver_snapshot(&mut cluster);
+    assert_eq!(cluster.snapshots, 1);
+    assert!(log_bytes(&cluster, 1) <= 1500);
+}
+
+#[test]
+fn entries_for_a_follower_do_not_fill_the_disk() {
+    let mut cluster = third_needs_a_snapshot();
+    for _ in 0..100 {
+        cluster.set("again");
+    }
+    measure(&mut cluster, 5000);
+    assert_eq!(cluster.outrun, [3]);
+    assert!(log_bytes(&cluster, 1) <= 1500);
+    deliver_snapshot(&mut cluster);
+}
+
+#[test]
+fn follower_gets_a_snapshot_if_its_entries_are_unreadable() {
+    let mut cluster = third_needs_a_snapshot();
+    for _ in 0..100 {
+        cluster.set("again");
+    }
+    cluster.logs.clear();
+    deliver_snapshot(&mut cluster);
+    assert_eq!(cluster.snapshots, 2);
+}
+
+#[test]
+fn entries_are_kept_while_a_follower_gets_a_snapshot() {
     let mut cluster = third_needs_a_snapshot();
     // Write ten times as much as the log holds after a normal compaction.
     for _ in 0..100 {
         cluster.set("again");
     }
-    let arriving = cluster.slow.take().unwrap();
-    for (from, to, message) in arriving {
-        cluster.arrive(from, to, message);
-    }
-    cluster.pass(500);
-    assert_eq!(cluster.snapshots, 1);
-    let applied = |node| cluster.servers[&node].machine().applied();
-    assert_eq!(applied(3), applied(1));
+    deliver_snapshot(&mut cluster);
     // The follower has all entries now, so the log is compacted again.
     for _ in 0..10 {
         cluster.set("again");

@@ -95,7 +95,11 @@ pub(crate) fn open(
         log.append(&[(GROUP, write)])?;
         log.sync()?;
     }
-    Ok((replica, log))
+    // Remove the segments that were kept for a follower before the restart. Later, this would block the node's thread.
+    match log.reclaim() {
+        Ok(_) | Err(raft_log::Error::DiskFull { .. }) => Ok((replica, log)),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// Refuses a directory whose node has run before, but has no log: the node would forget its vote.

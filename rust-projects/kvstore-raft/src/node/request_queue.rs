@@ -145,6 +145,8 @@ pub(crate) enum NodeRequest {
     Snapshot(Envelope, ReceivedSnapshot),
     /// The end of a snapshot transfer to a peer; true if the snapshot was delivered.
     SnapshotSent(NodeId, bool),
+    /// Log entries that were read from the disk for a peer; none if they cannot be read.
+    Loaded(NodeId, Vec<raft::Entry>),
     /// The end of an engine's sync. If the sync succeeded, the engine is durable up to the index.
     Flushed(Arc<dyn StateEngine>, Index, Result<(), storage::Error>),
     /// Asks for the node's status.

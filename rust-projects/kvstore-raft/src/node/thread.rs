@@ -10,6 +10,7 @@
 //! module never reads Raft's state to make a decision.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
@@ -290,6 +291,7 @@ impl Node {
                     self.observer.snapshot_sent(delivered);
                     self.step(Event::SnapshotSent { to, delivered })?;
                 }
+                NodeRequest::Loaded(to, entries) => self.step(Event::Loaded { to, entries })?,
                 NodeRequest::Flushed(engine, index, synced) => {
                     self.flushed(&engine, index, synced)?;
                 }
@@ -393,7 +395,7 @@ impl Node {
         for peer in actions.outrun.drain(..) {
             tracing::warn!(
                 peer,
-                "the peer needs another snapshot, because clients wrote too much during the last one: reduce the writes, or raise --segment-mib"
+                "the peer needs another snapshot, because the log entries that it lacks take too much disk space: check its disk and network, and the free space of this node"
             );
         }
         self.observer.look(self.replica.core());
@@ -436,12 +438,18 @@ impl Node {
     /// to new entries.
     fn carry_out(&mut self) -> Result<(), NodeError> {
         while !self.actions.is_empty() {
+            if self.log.keep_purged(GROUP, self.replica.first_kept()) {
+                self.states.write_log(|| self.log.reclaim())?;
+            }
             let mut writes = std::mem::take(&mut self.unwritten);
             for actions in std::mem::take(&mut self.actions) {
                 writes.extend(actions.write.map(|write| (GROUP, write)));
                 self.purge = actions.purge.or(self.purge.take());
                 if let Some(index) = actions.flush {
                     self.flush(index);
+                }
+                for (to, indexes) in actions.load {
+                    self.load(to, indexes);
                 }
             }
             let last = writes.last().map(|(_, write)| write.number);
@@ -494,6 +502,19 @@ impl Node {
         std::thread::spawn(move || {
             let synced = engine.sync().map(drop);
             inbox.send(NodeRequest::Flushed(engine, index, synced))
+        });
+    }
+
+    /// Reads the first of the log entries `indexes` for a peer, on another thread.
+    fn load(&self, to: NodeId, indexes: RangeInclusive<Index>) {
+        let reader = self.log.reader(GROUP, indexes);
+        let inbox = self.inbox.clone();
+        std::thread::spawn(move || {
+            let entries = reader.and_then(|reader| {
+                let warn = |error: &raft_log::Error| tracing::warn!(to, %error, "cannot read old log entries, so the peer needs another snapshot");
+                reader.read().inspect_err(warn).ok()
+            });
+            inbox.send(NodeRequest::Loaded(to, entries.unwrap_or_default()))
         });
     }
 

@@ -8,10 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use raft::{Configuration, Message, NodeId, WriteNumber};
+use raft::{Configuration, Entry, Index, Message, NodeId, WriteNumber};
 use replica::{
     Actions, Answer, Client, Event, Now, PeerMessage, Recovered, Replica, Request, Settings,
-    SnapshotReceiver, Staging, StateEngine, Stop,
+    Snapshot, SnapshotReceiver, Staging, StateEngine, Stop,
 };
 use storage::MemoryEngine;
 use wire::Reply;
@@ -38,6 +38,10 @@ pub(crate) struct Cluster {
     clients: Client,
     /// Number of snapshots that servers have received.
     pub(crate) snapshots: usize,
+    /// The data of the snapshot that was last sent to each server.
+    sent_snapshots: BTreeMap<NodeId, Snapshot>,
+    /// The log on the disk of each server, including the purged entries that are kept for a follower.
+    pub(crate) logs: BTreeMap<NodeId, BTreeMap<Index, Entry>>,
     /// Followers about which the operator was warned, because they need another snapshot.
     pub(crate) outrun: Vec<NodeId>,
     /// If set, snapshots are not delivered but collected here, to simulate a slow transfer.
@@ -103,6 +107,8 @@ impl Cluster {
             most_answers: 0,
             clients: 0,
             snapshots: 0,
+            sent_snapshots: BTreeMap::new(),
+            logs: BTreeMap::new(),
             outrun: Vec::new(),
             slow: None,
         };
@@ -241,6 +247,21 @@ impl Cluster {
     }
 
     fn carry_out(&mut self, node: NodeId, actions: Actions) {
+        let server = &self.servers[&node];
+        for (to, message) in &actions.messages {
+            if let PeerMessage::Raft(envelope) = message
+                && let Message::InstallSnapshot { snapshot, .. } = &envelope.message
+            {
+                let data = server.snapshot(snapshot.id).unwrap();
+                self.sent_snapshots.insert(*to, data.clone());
+            }
+        }
+        let log = self.logs.entry(node).or_default();
+        let written = actions.write.iter().flat_map(|write| &write.entries);
+        log.extend(written.map(|entry| (entry.id.index, entry.clone())));
+        let first = server.core().compacted().index + 1;
+        let first = server.first_kept().map_or(first, |kept| kept.min(first));
+        *log = log.split_off(&first);
         let messages = actions.messages.into_iter();
         self.under_way
             .extend(messages.map(|(to, message)| (node, to, message)));
@@ -258,6 +279,11 @@ impl Cluster {
         if let Some(index) = actions.flush {
             self.step(node, Event::Flushed(index));
         }
+        for (to, indexes) in actions.load {
+            let entries = indexes.map_while(|index| self.logs[&node].get(&index).cloned());
+            let entries = entries.take(7).collect();
+            self.step(node, Event::Loaded { to, entries });
+        }
     }
 
     /// Delivers a message to its receiver. A snapshot is delivered with its data.
@@ -271,7 +297,7 @@ impl Cluster {
         if let Some(slow) = &mut self.slow {
             return slow.push((from, to, PeerMessage::Raft(envelope)));
         }
-        let data = self.servers[&from].snapshot(snapshot.id);
+        let data = self.sent_snapshots.remove(&to);
         let mut receiving =
             SnapshotReceiver::new(Box::new(Beside(Arc::new(MemoryEngine::new()))), snapshot);
         for chunk in data.unwrap().chunks(100) {

@@ -1,0 +1,109 @@
+//! Keeps purged entries on the disk and reads them back, for a follower that catches up after a snapshot. A reopened log does not keep them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::ops::RangeInclusive;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use raft::{Entry, Index};
+use storage::file::FileSystem;
+use storage::log::segment_path;
+
+use crate::group::Run;
+use crate::reclaim::decode_entries;
+use crate::{Damage, Error, GroupId, RaftLog, Result};
+
+/// The purged entries of one group whose segments must not be removed.
+#[derive(Debug, Default)]
+pub(crate) struct Kept {
+    /// Index of the first entry that is needed; `None` if no entry is needed.
+    first: Option<Index>,
+    pub(crate) runs: VecDeque<Run>,
+}
+
+impl Kept {
+    /// Adds the needed entries of `runs` that a purge up to index `last` drops.
+    pub(crate) fn add(&mut self, runs: &[Run], last: Index) {
+        let Some(first) = self.first else {
+            return;
+        };
+        for run in runs {
+            let last = run.last.min(last);
+            match self.runs.back_mut() {
+                _ if last < run.first.max(first) => {}
+                Some(before) if before.segment == run.segment && before.last + 1 >= run.first => {
+                    before.last = last;
+                }
+                _ => self.runs.push_back(Run { last, ..*run }),
+            }
+        }
+    }
+}
+
+/// Reads consecutive entries from one segment. It can be used on another thread, while the log is written.
+#[derive(Debug)]
+pub struct EntryReader {
+    files: Arc<dyn FileSystem>,
+    path: PathBuf,
+    /// Length of the segment when the reader was created, in bytes.
+    len: u64,
+    group: GroupId,
+    indexes: RangeInclusive<Index>,
+}
+
+impl EntryReader {
+    /// Reads the entries.
+    ///
+    /// # Errors
+    /// I/O errors, also if the segment has been removed; [`Error::Damaged`].
+    pub fn read(self) -> Result<Vec<Entry>> {
+        let mut bytes = vec![0; self.len as usize];
+        self.files.open(&self.path)?.read_exact_at(&mut bytes, 0)?;
+        let (mut found, bad) = decode_entries(&bytes);
+        let entries = self.indexes.map(|index| found.remove(&(self.group, index)));
+        let (offset, what) = match (entries.collect(), bad) {
+            (Some(entries), None) => return Ok(entries),
+            // Do not use the intact entries either, because the damaged bytes may have replaced them.
+            (_, bad) => bad.unwrap_or((0, "entries of the segment are missing".into())),
+        };
+        let path = self.path;
+        Err(Error::Damaged(Damage { path, offset, what }))
+    }
+}
+
+impl RaftLog {
+    /// Keeps the entries of `group` from index `first` on readable when they are purged, or no entries if `first` is `None`.
+    ///
+    /// Returns true if a segment is no longer kept; [`RaftLog::reclaim`] then removes it. A call releases at most one segment, because the
+    /// removal of many files takes long. So call this method regularly.
+    pub fn keep_purged(&mut self, group: GroupId, first: Option<Index>) -> bool {
+        let kept = self.kept.entry(group).or_default();
+        kept.first = first;
+        let is_unneeded = |run: &mut Run| first.is_none_or(|first| run.last < first);
+        kept.runs.pop_front_if(is_unneeded).is_some()
+    }
+
+    /// Returns a reader for the first of the entries `indexes`, and for those that follow it in the same segment. Returns `None` if the first
+    /// entry is neither in the log nor kept.
+    pub fn reader(&self, group: GroupId, indexes: RangeInclusive<Index>) -> Option<EntryReader> {
+        let (first, last) = indexes.into_inner();
+        let kept = self.kept.get(&group).into_iter();
+        let mut runs = kept
+            .flat_map(|kept| &kept.runs)
+            .chain(&self.groups.get(&group)?.runs);
+        let run = runs.find(|run| (run.first..=run.last).contains(&first))?;
+        let closed = self.closed.iter().find(|closed| closed.id == run.segment);
+        Some(EntryReader {
+            files: Arc::clone(&self.directory.files),
+            path: segment_path(&self.directory.path, run.segment),
+            len: closed.map_or(self.active.position, |closed| closed.len),
+            group,
+            indexes: first..=last.min(run.last),
+        })
+    }
+}
+
+/// Returns the kept entries of all groups.
+pub(crate) fn runs(kept: &BTreeMap<GroupId, Kept>) -> impl Iterator<Item = &Run> {
+    kept.values().flat_map(|kept| &kept.runs)
+}
