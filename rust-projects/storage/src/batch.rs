@@ -1,5 +1,7 @@
 //! Batches: lists of changes that an engine applies atomically.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 
 use crate::KeyRange;
@@ -91,6 +93,26 @@ impl Batch {
     /// Removes all changes from the batch, and keeps the allocated memory for new ones.
     pub fn clear(&mut self) {
         self.ops.clear();
+    }
+}
+
+/// Returns the range deletions of a batch in order, each with its index. If a range is deleted several times, returns
+/// only the last deletion, so that the list is short even for a batch of many `FLUSHDB` commands.
+pub(crate) fn last_range_deletions(ops: &[Op]) -> Vec<(usize, &KeyRange)> {
+    let mut ranges: Vec<_> = ops.iter().enumerate().rev().filter_map(as_range).collect();
+    if ranges.len() > 1 {
+        let mut seen = HashSet::new();
+        ranges.retain(|&(_, range)| seen.insert(range.as_slices()));
+        ranges.reverse();
+    }
+    ranges
+}
+
+/// Returns the index of `op` in its batch and its range, if `op` is a range deletion.
+fn as_range((at, op): (usize, &Op)) -> Option<(usize, &KeyRange)> {
+    match op {
+        Op::DeleteRange { range } => Some((at, range)),
+        Op::Put { .. } | Op::Delete { .. } => None,
     }
 }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 use arc_swap::ArcSwap;
 use bytes::Bytes;
 
+use crate::batch::last_range_deletions;
 use crate::file::FileSystem;
 use crate::kvs::Purpose;
 use crate::{Batch, EngineKind, Error, KeyRange, Keys, Op, Result, Seq, SyncPolicy};
@@ -242,7 +243,9 @@ pub fn flatten<'a>(
     keys: impl Fn(&KeyRange) -> Keys<'a>,
 ) -> Result<BTreeMap<Bytes, Option<Bytes>>> {
     let mut effect = BTreeMap::new();
-    for op in batch.ops() {
+    let ranges = last_range_deletions(batch.ops());
+    let is_last = |at| ranges.binary_search_by_key(&at, |&(at, _)| at).is_ok();
+    for (at, op) in batch.ops().iter().enumerate() {
         match op {
             Op::Put { key, value } => {
                 effect.insert(key.clone(), Some(value.clone()));
@@ -250,7 +253,7 @@ pub fn flatten<'a>(
             Op::Delete { key } => {
                 effect.insert(key.clone(), None);
             }
-            Op::DeleteRange { range } if !range.is_empty() => {
+            Op::DeleteRange { range } if !range.is_empty() && is_last(at) => {
                 for (_, value) in effect.range_mut::<[u8], _>(range.as_slices()) {
                     *value = None;
                 }
@@ -270,6 +273,22 @@ mod tests {
     use std::sync::mpsc;
 
     use super::*;
+
+    #[test]
+    fn repeated_range_deletion_lists_the_stored_keys_once() {
+        let mut batch = Batch::new();
+        for key in ["a", "b", "c"] {
+            batch.delete_range(KeyRange::all()).put(key, "1");
+        }
+        let scans = std::cell::Cell::new(0);
+        let effect = flatten(&batch, |_| {
+            scans.update(|scans| scans + 1);
+            Box::new(std::iter::once(Ok(Bytes::from("old"))))
+        });
+        let values: Vec<_> = effect.unwrap().into_values().collect();
+        assert_eq!(values, [None, None, Some("1".into()), None]);
+        assert_eq!(scans.get(), 1);
+    }
 
     struct Fake<F>(F);
 

@@ -1,6 +1,5 @@
 //! Applying a batch: encodes its frame, updates the index, and counts the records that it supersedes.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -12,6 +11,7 @@ use super::pending::{Pending, PendingFrame};
 use super::read::{Scan, Step};
 use super::reserve::Purpose;
 use super::shared::{EngineInner, RangeDeletion, Writer, put_len, tombstone_len};
+use crate::batch::last_range_deletions;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
 /// The changes of one write.
@@ -238,32 +238,28 @@ fn op_key(op: &Op) -> &[u8] {
     }
 }
 
-/// Returns the range deletions of a batch in order, each with its index. If a range is deleted several times, returns
-/// only the last deletion, so that the list is short even for a batch of many `FLUSHDB` commands.
-fn last_range_deletions(ops: &[Op]) -> Vec<(usize, &KeyRange)> {
-    let mut ranges: Vec<_> = ops.iter().enumerate().rev().filter_map(as_range).collect();
-    if ranges.len() > 1 {
-        let mut seen = HashSet::new();
-        ranges.retain(|&(_, range)| seen.insert(range.as_slices()));
-        ranges.reverse();
-    }
-    ranges
-}
-
-/// Returns the index of `op` in its batch and its range, if `op` is a range deletion.
-fn as_range((at, op): (usize, &Op)) -> Option<(usize, &KeyRange)> {
-    match op {
-        Op::DeleteRange { range } => Some((at, range)),
-        Op::Put { .. } | Op::Delete { .. } => None,
-    }
-}
-
-/// Returns true if a later range deletion of the batch removes the key that `op` writes. `at` is the index of `op` in
-/// the batch. `ranges` contains the batch's range deletions in order.
+/// Returns true if a later range deletion of the batch removes the key that `op` writes, or the same range. `at` is the
+/// index of `op` in the batch. `ranges` is the result of [`last_range_deletions`].
 fn removed_later(ranges: &[(usize, &KeyRange)], at: usize, op: &Op) -> bool {
     let (Op::Put { key, .. } | Op::Delete { key }) = op else {
-        return false;
+        return ranges.binary_search_by_key(&at, |&(at, _)| at).is_err();
     };
     let later = ranges.partition_point(|(range_at, _)| *range_at <= at);
     ranges[later..].iter().any(|(_, range)| range.contains(key))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_last_deletion_of_a_repeated_range_is_applied() {
+        let mut batch = Batch::new();
+        for prefix in [b"a", b"b", b"a"] {
+            batch.delete_range(KeyRange::prefix(prefix));
+        }
+        let ranges = last_range_deletions(batch.ops());
+        let skipped = [0, 1, 2].map(|at| removed_later(&ranges, at, &batch.ops()[at]));
+        assert_eq!(skipped, [true, false, false]);
+    }
 }
