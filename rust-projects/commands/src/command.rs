@@ -1,5 +1,7 @@
 //! The table of commands, and the look-up of a command by name.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use storage::Batch;
 use wire::Reply;
@@ -414,7 +416,12 @@ pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
 
 /// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply ends at the first line break.
 pub(crate) fn one_line(bytes: &[u8]) -> String {
-    String::from_utf8_lossy(bytes).replace(['\r', '\n'], " ")
+    short_text(bytes).replace(['\r', '\n'], " ")
+}
+
+/// Converts the first 512 bytes to text. The text for a whole argument could take several times its memory.
+pub(crate) fn short_text(bytes: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_QUOTED_BYTES)])
 }
 
 /// Refuses a command about the connection, because [`crate::execute`] can't execute it: only [`crate::Session`] can.

@@ -1,7 +1,8 @@
 //! Large values, stored in several records so that a command can read or change a part of them.
 //!
-//! Chunks do not overlap, and each begins at a multiple of the page size. Bytes that no chunk covers are zero. A change writes the pages that it
-//! touches as new chunks, and keeps the rest of each old chunk as a chunk of its own. The next change of the same page then writes only this page.
+//! Chunks do not overlap, and each begins at a multiple of the page size. Only the last one can end within a page. Bytes that no chunk covers are
+//! zero. A change writes the pages that it touches as new chunks, and keeps the rest of each old chunk as a chunk of its own. The next change of the
+//! same page then writes only this page.
 //!
 //! ```text
 //!   before   [ 0 ................................ 64 KiB ]
@@ -99,6 +100,11 @@ impl Chunks {
     ) -> Result<()> {
         if patch.is_empty() {
             return Ok(());
+        }
+        let last_page_end = self.len.next_multiple_of(PAGE_BYTES);
+        if offset >= last_page_end {
+            // Fill the last page. Limits count bytes, so tiny chunks would let a command such as COPY write millions of records.
+            self.write(reader, self.len, &vec![0; last_page_end - self.len], batch)?;
         }
         let end = offset + patch.len();
         self.len = self.len.max(end);

@@ -5,7 +5,7 @@ use wire::{Protocol, Reply};
 
 use super::{Admitted, ReplyMode, ServerInfo, Session};
 use super::{describe, subcommand};
-use crate::command::{one_line, quoted};
+use crate::command::{one_line, quoted, short_text};
 use crate::error::SYNTAX;
 use crate::glob::{Case, Pattern};
 use crate::number::parse_i64;
@@ -334,5 +334,5 @@ pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Re
 }
 
 pub(super) fn capitals(name: &[u8]) -> String {
-    String::from_utf8_lossy(name).to_ascii_uppercase()
+    short_text(name).to_ascii_uppercase()
 }

@@ -112,3 +112,25 @@ fn repeated_key_in_one_command_is_read_once() {
         assert_eq!(once, repeated, "{name}");
     }
 }
+
+/// Otherwise a short request could copy millions of tiny records.
+#[test]
+fn only_the_last_chunk_can_be_shorter_than_a_page() {
+    let mut store = Store::new();
+    let mut expected = vec![0; 990_001];
+    for offset in (0..expected.len()).step_by(10_000).chain([20_001]) {
+        store.call(&format!("SETRANGE k {offset} x"));
+        expected[offset] = b'x';
+    }
+    let records = stored(&store.data);
+    let short = records.iter().filter(|(_, value)| value.len() < 8192);
+    // The other three are the head, the entry in the list of large values, and the next id.
+    assert_eq!(short.count(), 1 + 3);
+    assert!(store.call("GET k") == Reply::bulk(expected));
+}
+
+#[test]
+fn error_reply_repeats_only_the_start_of_a_long_argument() {
+    let reply = Store::new().run(&[&b"EXPIRE"[..], b"k", b"1", &[0xff; 100_000]]);
+    assert!(matches!(reply.0, Reply::Error(text) if text.len() < 2000));
+}
