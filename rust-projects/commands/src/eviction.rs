@@ -57,7 +57,8 @@ pub struct Eviction {
     /// For each key to remove, the engine key of its head or of its expiry entry. A key that is given by its expiry entry stays if its expiry has
     /// changed meanwhile.
     pub victims: Vec<Bytes>,
-    /// True if the data remains too large, and the policy allows no further removal. This is the new value of [`crate::Context::is_full`].
+    /// True if the data remains too large, and the policy allows no further removal. Also true if the recent writes have added more than one
+    /// eviction can remove. This is the new value of [`crate::Context::is_full`].
     pub is_full: bool,
 }
 
@@ -100,7 +101,7 @@ pub(crate) struct Evictor {
     limit: MemoryLimit,
     /// The order in which keys were used; `None` if the policy does not need it.
     pub(crate) recency: Option<Recency>,
-    /// Size of the changes since the data was last measured, in bytes. The data has not grown by more than this.
+    /// Size of the records that were written since the data was last measured, plus the earlier growth that eviction has not removed yet, in bytes.
     written: u64,
     /// Number of bytes that can be written before the data must be measured again; `None` if it must be measured now.
     room: Option<u64>,
@@ -119,10 +120,14 @@ impl Evictor {
     }
 
     pub(crate) fn record(&mut self, ops: &[Op]) {
-        self.written += keyspace::counted_bytes(Usage {
-            keys: ops.len() as u64,
-            bytes: ops.iter().map(keyspace::op_bytes).sum::<usize>() as u64,
-        });
+        for op in ops {
+            if matches!(op, Op::Put { .. }) {
+                let bytes = keyspace::op_bytes(op) as u64;
+                self.written += keyspace::counted_bytes(Usage { keys: 1, bytes });
+            } else if self.is_full {
+                self.room = None;
+            }
+        }
         if let Some(recency) = &mut self.recency {
             recency.record(ops);
         }
@@ -138,31 +143,36 @@ impl Evictor {
         let used = keyspace::used_bytes(reader)?;
         let excess = used.saturating_sub(self.limit.max_bytes);
         let goal = excess.min(STEP_BYTES + 2 * self.written);
-        let eviction = match &mut self.recency {
-            _ if goal == 0 => Eviction::default(),
+        let (victims, freed) = match &mut self.recency {
+            _ if goal == 0 => (Vec::new(), 0),
             Some(recency) => choose(reader, recency.oldest_first(reader), goal)?,
             None if self.limit.policy == Policy::VolatileTtl => {
                 let entries = ExpiryEntry::all(reader, now)?;
                 choose(reader, entries.map(|entry| Ok(entry?.engine_key())), goal)?
             }
-            None => Eviction {
-                victims: Vec::new(),
-                is_full: true,
-            },
+            None => (Vec::new(), 0),
         };
-        let room = self.limit.max_bytes.saturating_sub(used);
-        self.room = eviction.victims.is_empty().then_some(room);
-        (self.written, self.is_full) = (0, eviction.is_full);
-        Ok(eviction)
+        if victims.is_empty() {
+            self.room = Some(self.limit.max_bytes.saturating_sub(used));
+            (self.written, self.is_full) = (0, excess > 0);
+        } else {
+            // Refuse further growth until the next evictions have caught up.
+            self.room = None;
+            self.written = excess.min(self.written).saturating_sub(freed);
+            self.is_full = self.written > 0;
+        }
+        let is_full = self.is_full;
+        Ok(Eviction { victims, is_full })
     }
 }
 
-/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`.
+/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or their length [`MAX_KEYS_BYTES`]. Returns the keys and
+/// their total size.
 fn choose(
     reader: &dyn Reader,
     candidates: impl Iterator<Item = Result<Bytes>>,
     goal_bytes: u64,
-) -> Result<Eviction> {
+) -> Result<(Vec<Bytes>, u64)> {
     let (mut victims, mut freed, mut keys_bytes) = (Vec::new(), 0, 0);
     for victim in candidates {
         let victim = victim?;
@@ -176,14 +186,8 @@ fn choose(
         keys_bytes += victim.len();
         victims.push(victim);
         if freed >= goal_bytes || keys_bytes >= MAX_KEYS_BYTES {
-            return Ok(Eviction {
-                victims,
-                is_full: false,
-            });
+            break;
         }
     }
-    Ok(Eviction {
-        victims,
-        is_full: true,
-    })
+    Ok((victims, freed))
 }

@@ -130,3 +130,25 @@ fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
     }
     assert!(store.local.take_reads().len() <= 70);
 }
+
+/// One eviction takes at most 4 MiB of keys.
+#[test]
+fn writes_are_refused_until_eviction_has_caught_up() {
+    let store = &mut Store::new();
+    limit(store, Policy::AllKeysLru);
+    let pairs: String = (0..150).map(|n| format!(" {n:060000} 1")).collect();
+    run(store, &format!("MSET{pairs}"));
+    assert!(is_out_of_memory(&run(store, "SET a 1")));
+    assert_eq!(run(store, "PING, SET a 1"), Reply::OK);
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(6));
+}
+
+#[test]
+fn data_far_above_a_new_limit_shrinks_in_equal_steps() {
+    let store = &mut Store::new();
+    let pairs: String = (0..300).map(|n| format!(" {n:010000} 1")).collect();
+    run(store, &format!("MSET{pairs}"));
+    limit(store, Policy::AllKeysLru);
+    run(store, "PING, PING, PING");
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(300 - 3 * 27));
+}

@@ -232,16 +232,21 @@ impl Pipeline<'_> {
             read_bytes: &self.read_bytes,
         };
         let view = DamagedAsEmpty(&view);
-        let eviction = state.local.plan_eviction(&view, self.now)?;
-        let mut batch = Batch::new();
-        let evicted = eviction.apply(&view, &mut batch)?;
-        if !batch.is_empty() {
+        loop {
+            let eviction = state.local.plan_eviction(&view, self.now)?;
+            let mut batch = Batch::new();
+            let evicted = eviction.apply(&view, &mut batch)?;
+            if batch.is_empty() {
+                return Ok(eviction.is_full);
+            }
             self.decider.engine.submit(&batch)?;
             state.local.record(batch.ops());
             state.watches.touch(batch.ops());
             self.decider.evicted_keys.add(evicted);
+            if !eviction.is_full {
+                return Ok(false);
+            }
         }
-        Ok(eviction.is_full)
     }
 
     pub(crate) fn time(&mut self) -> &mut ClockUpdater {

@@ -310,3 +310,17 @@ fn on_a_full_disk_writes_fail_and_deletes_still_work() {
         assert_eq!(call(&mut client, &format!("SET again {value}")), Reply::OK);
     }
 }
+
+#[test]
+fn large_requests_do_not_outrun_eviction() {
+    let disk = FaultFs::new();
+    let engine = open_engine(&disk, SyncPolicy::Never);
+    let options = &["--max-memory=1mb", "--max-memory-policy=allkeys-lru"];
+    let server = TestServer::start_on(disk, engine, options);
+    let mut client = server.client();
+    for round in 0..2 {
+        let pairs: String = (0..150).map(|n| format!(" {round}{n:060000} 1")).collect();
+        assert_eq!(call(&mut client, &format!("MSET{pairs}")), Reply::OK);
+    }
+    assert!(matches!(call(&mut client, "DBSIZE"), Reply::Integer(..20)));
+}
