@@ -10,6 +10,10 @@ use storage::{Checkpoint, Error, Identity, Result};
 use wire::Reply;
 
 const DIR_NAME: &str = "bgsave";
+/// The directory of a backup that is not complete yet.
+const NEW_DIR_NAME: &str = "bgsave.partial";
+/// The directory of a backup that is being replaced.
+const OLD_DIR_NAME: &str = "bgsave.being-removed";
 
 /// The state of the last BGSAVE.
 #[derive(Clone, Copy, Default)]
@@ -30,6 +34,11 @@ pub(crate) struct Backups {
 
 impl Backups {
     pub(crate) fn new(engine: Option<Arc<dyn Checkpoint>>, data_dir: &Path) -> Self {
+        if engine.is_some()
+            && let Err(error) = remove_leftovers(data_dir)
+        {
+            tracing::warn!(%error, "cannot remove the files of an interrupted backup");
+        }
         let status = Status {
             saved_at_s: saved_at_s(data_dir).unwrap_or(0),
             ..Status::default()
@@ -95,10 +104,7 @@ fn saved_at_s(data_dir: &Path) -> Option<u64> {
 /// Replaces the backup. The old backup stays until the new one is complete and durable.
 fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
     let target = data_dir.join(DIR_NAME);
-    let (new, old) = (
-        target.with_extension("partial"),
-        target.with_extension("being-removed"),
-    );
+    let (new, old) = (data_dir.join(NEW_DIR_NAME), data_dir.join(OLD_DIR_NAME));
     // The lock fails while `kvs-admin` copies the old backup.
     let old_lock = Identity::read(&RealFs, &target)?
         .map(|_| RealFs.lock_dir(&target))
@@ -115,6 +121,14 @@ fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
         remove(&old)
     });
     saved.and(remove(&new))
+}
+
+/// Removes the files of an interrupted BGSAVE, because they keep the disk space of deleted keys.
+fn remove_leftovers(data_dir: &Path) -> Result<()> {
+    if RealFs.exists(&data_dir.join(DIR_NAME))? {
+        remove(&data_dir.join(OLD_DIR_NAME))?;
+    }
+    remove(&data_dir.join(NEW_DIR_NAME))
 }
 
 fn remove(dir: &Path) -> Result<()> {

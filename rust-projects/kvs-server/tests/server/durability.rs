@@ -223,3 +223,24 @@ fn bgsave_replaces_the_backup_with_the_current_data() {
         assert_eq!(Server::start(&backup, &[]).keys(), 2);
     }
 }
+
+#[test]
+fn start_removes_the_files_of_an_interrupted_bgsave() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    let (_, data_dir): (String, String) = redis::cmd("CONFIG")
+        .arg(&["GET", "dir"])
+        .query(&mut server.connect())
+        .unwrap();
+    server.kill();
+    let path = |name| std::path::Path::new(&data_dir).join(name);
+    let names = ["bgsave", "bgsave.partial", "bgsave.being-removed"];
+    // Without `bgsave`, the server stopped between the two renamings, and the old backup must stay.
+    for (first, left) in [(1, [false, false, true]), (0, [true, false, false])] {
+        for name in &names[first..] {
+            std::fs::create_dir_all(path(*name).join("file")).unwrap();
+        }
+        let _server = Server::start(dir.path(), &[]);
+        assert_eq!(names.map(|name| path(name).exists()), left);
+    }
+}
