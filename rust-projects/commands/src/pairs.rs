@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Database;
 
+/// Maximum length of a value that is written as text, in bytes. JSON needs six bytes for a zero byte, so a large bitmap could not be imported.
+const MAX_TEXT_BYTES: usize = 16 << 20;
+
 /// A key and its value.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Pair {
@@ -82,11 +85,11 @@ impl Pair {
         })
     }
 
-    /// Returns the pair as a JSON line, without the line break. Key and value are in base64 only if they are not UTF-8.
+    /// Returns the pair as a JSON line, without the line break. Key and value are in base64 only if they are not UTF-8, or are longer than 16 MiB.
     pub fn to_json(&self) -> String {
         self.line(|bytes| match str::from_utf8(bytes) {
-            Ok(text) => (Some(text.to_owned()), None),
-            Err(_) => in_base64(bytes),
+            Ok(text) if text.len() <= MAX_TEXT_BYTES => (Some(text.to_owned()), None),
+            _ => in_base64(bytes),
         })
     }
 
@@ -165,6 +168,17 @@ mod tests {
             assert!(!line.contains(r#""key":"#) && !line.contains(r#""value":"#));
             assert_eq!(Pair::from_json(line.as_bytes()).unwrap(), pair);
         }
+    }
+
+    #[test]
+    fn long_bitmap_is_written_in_base64() {
+        let pair = Pair {
+            database: Database::default(),
+            key: b"k".to_vec(),
+            value: vec![0; (16 << 20) + 1],
+            expires_at_ms: None,
+        };
+        assert!(pair.to_json().starts_with(r#"{"key":"k","value_base64":"#));
     }
 
     #[test]

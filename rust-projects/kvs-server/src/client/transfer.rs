@@ -334,7 +334,16 @@ fn receive_pair(
     for _ in 0..3 {
         checked(server.receive()?)?;
     }
-    let reply = checked(server.receive()?)?;
+    let unreadable = |message| {
+        let key = key.escape_ascii();
+        Failure::Other(format!(
+            "cannot read the key \"{key}\" in database {database}: {message}"
+        ))
+    };
+    let reply = server.receive()?;
+    if let Reply::Error(message) = &reply {
+        return Err(unreadable(message));
+    }
     let Reply::Array(parts) = &reply else {
         return Err(unexpected(&reply));
     };
@@ -347,6 +356,7 @@ fn receive_pair(
             expires_at_ms: u64::try_from(*at).ok(),
         })),
         [Reply::Integer(_), Reply::Null] => Ok(None),
+        [_, Reply::Error(message)] => Err(unreadable(message)),
         _ => Err(unexpected(&reply)),
     }
 }

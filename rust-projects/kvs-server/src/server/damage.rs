@@ -1,7 +1,7 @@
-//! Removal of keys whose records are damaged.
+//! Removal and replacement of keys whose records are damaged.
 //!
-//! A key is read before it is removed. Without this module, one damaged record would stop all expiry and eviction, and DEL could not remove it. A node
-//! of a cluster must not use it: the replicas would differ. A node repairs its data instead.
+//! A key is read before it is removed. Without this module, one damaged record would stop all expiry, eviction and scans, and DEL could not remove it.
+//! A node of a cluster must not use it: the replicas would differ. A node repairs its data instead.
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
@@ -10,17 +10,35 @@ use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 /// A reader that shows a damaged key as an empty value without an expiry. Its values must never be sent to a client.
 pub(super) struct DamagedAsEmpty<'a>(pub(super) &'a dyn Reader);
 
-/// Returns whether the request only removes keys.
-pub(super) fn is_removal(args: &[Bytes]) -> bool {
-    args.first().is_some_and(|name| {
-        name.eq_ignore_ascii_case(b"DEL") || name.eq_ignore_ascii_case(b"UNLINK")
-    })
+/// Returns whether the request only removes, lists or overwrites keys, and does not depend on their values.
+pub(super) fn ignores_values(args: &[Bytes]) -> bool {
+    let is_any = |word: &Bytes, names: &[&str]| {
+        let mut names = names.iter();
+        names.any(|name| word.eq_ignore_ascii_case(name.as_bytes()))
+    };
+    match args {
+        [name, _, _] if is_any(name, &["SET"]) => true,
+        [name, _, _, option, _] if is_any(name, &["SET"]) => {
+            is_any(option, &["EX", "PX", "EXAT", "PXAT"])
+        }
+        [name, ..] => is_any(name, &["DEL", "UNLINK", "SCAN", "MSET", "SETEX", "PSETEX"]),
+        [] => false,
+    }
+}
+
+/// Returns whether a read failed because a record is damaged, or lies in a sector that the disk cannot read.
+fn is_damage(error: &Error) -> bool {
+    const EIO: i32 = 5;
+    match error {
+        Error::Io { source, .. } => source.raw_os_error() == Some(EIO),
+        _ => matches!(error, Error::Corrupt { .. }),
+    }
 }
 
 impl Reader for DamagedAsEmpty<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         match self.0.get(key) {
-            Err(Error::Corrupt { .. }) if Database::of_value_key(key).is_some() => {
+            Err(error) if is_damage(&error) && Database::of_value_key(key).is_some() => {
                 Ok(Some(keyspace::encode(b"", None)))
             }
             result => result,

@@ -22,7 +22,7 @@ use wire::Protocol;
 use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
-use super::damage::{DamagedAsEmpty, is_removal};
+use super::damage::{DamagedAsEmpty, ignores_values};
 use super::pending::{Pending, View};
 
 /// Executes the commands of all connections, one after another.
@@ -165,10 +165,14 @@ impl Pipeline<'_> {
             host,
             read_bytes: &self.read_bytes,
         };
-        let removing = DamagedAsEmpty(&view);
+        let tolerant = DamagedAsEmpty(&view);
         let mut env = SessionContext {
             context: Context {
-                reader: if is_removal(args) { &removing } else { &view },
+                reader: if ignores_values(args) {
+                    &tolerant
+                } else {
+                    &view
+                },
                 version: commands::Version::LATEST,
                 now: self.now,
                 limits: self.decider.limits,

@@ -58,3 +58,38 @@ fn damaged_key_does_not_stop_eviction() {
     }
     assert_eq!(call(&mut client, "GET damaged"), Reply::Null);
 }
+
+#[test]
+fn damaged_key_can_be_listed_and_overwritten() {
+    for write in ["SET damaged 1", "SET damaged 1 ex 99", "SETEX damaged 99 1"] {
+        let server = start(Some(i64::MAX as u64), &[]);
+        let mut client = server.client();
+        let page = vec![Reply::bulk("0"), Reply::Array(vec![Reply::bulk("damaged")])];
+        assert_eq!(call(&mut client, "SCAN 0"), Reply::Array(page));
+        for reads in ["GET", "KEEPTTL", "IFNE x", "EX 9 GET"] {
+            error_of(call(&mut client, &format!("SET damaged 1 {reads}")));
+        }
+        assert_eq!(call(&mut client, write), Reply::OK);
+        assert_eq!(call(&mut client, "GET damaged"), Reply::bulk("1"));
+    }
+}
+
+#[test]
+fn unreadable_sector_counts_as_damage() {
+    let server = start(None, &[]);
+    let is_read = |operation: &Operation| matches!(operation, Operation::Read { .. });
+    server.disk.fail_from(1, Fault::Io, is_read);
+    let mut client = server.client();
+    assert!(error_of(call(&mut client, "GET damaged")).contains("cannot read"));
+    assert_eq!(call(&mut client, "DEL damaged"), Reply::Integer(1));
+}
+
+#[test]
+fn export_names_the_key_that_it_cannot_read() {
+    let server = start(None, &[]);
+    let addr = server.addr.to_string();
+    let args = crate::client::Args::parse_from(["kvs-client", "export", "-", "--addr", &addr]);
+    let message = crate::client::run(args, &mut Vec::new()).unwrap_err();
+    let expected = "cannot read the key \"damaged\" in database 0: ";
+    assert!(message.to_string().starts_with(expected), "{message}");
+}
