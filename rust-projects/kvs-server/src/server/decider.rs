@@ -22,7 +22,7 @@ use wire::Protocol;
 use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
-use super::damage::{DamagedAsEmpty, is_removal};
+use super::damage::{DamagedAsEmpty, ignores_values};
 use super::pending::{Pending, View};
 
 /// Executes the commands of all connections, one after another.
@@ -165,10 +165,14 @@ impl Pipeline<'_> {
             host,
             read_bytes: &self.read_bytes,
         };
-        let removing = DamagedAsEmpty(&view);
+        let tolerant = DamagedAsEmpty(&view);
         let mut env = SessionContext {
             context: Context {
-                reader: if is_removal(args) { &removing } else { &view },
+                reader: if ignores_values(args) {
+                    &tolerant
+                } else {
+                    &view
+                },
                 version: commands::Version::LATEST,
                 now: self.now,
                 limits: self.decider.limits,
@@ -239,16 +243,21 @@ impl Pipeline<'_> {
             read_bytes: &self.read_bytes,
         };
         let view = DamagedAsEmpty(&view);
-        let eviction = state.local.plan_eviction(&view, self.now)?;
-        let mut batch = Batch::new();
-        let evicted = eviction.apply(&view, &mut batch)?;
-        if !batch.is_empty() {
+        loop {
+            let eviction = state.local.plan_eviction(&view, self.now)?;
+            let mut batch = Batch::new();
+            let evicted = eviction.apply(&view, &mut batch)?;
+            if batch.is_empty() {
+                return Ok(eviction.is_full);
+            }
             self.decider.engine.submit(&batch)?;
             state.local.record(batch.ops());
             state.watches.touch(batch.ops());
             self.decider.evicted_keys.add(evicted);
+            if !eviction.is_full {
+                return Ok(false);
+            }
         }
-        Ok(eviction.is_full)
     }
 
     pub(crate) fn time(&mut self) -> &mut ClockUpdater {
