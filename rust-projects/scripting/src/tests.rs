@@ -121,6 +121,29 @@ fn time_is_checked_after_every_few_string_comparisons() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
+/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the last free places, so `pairs` would return them one
+/// after another.
+#[test]
+fn script_cannot_choose_keys_that_collide_in_a_large_table() {
+    // With Lua's own hash function, these numbers all have the same hash.
+    let code = "local t, neighbours, previous = {}, 0, 0
+        for i = 1, 1100 do t[2 ^ 52 + i * (2 ^ 32 - 1)] = i end
+        for _, i in pairs(t) do
+            if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+            previous = i
+        end
+        return neighbours < 550";
+    assert_eq!(Store::new(stopped_clock).eval(code), ":1");
+}
+
+#[test]
+fn json_numbers_are_rounded_to_the_nearest_value() {
+    let code = r#"local text = '10.112345678901234567890'
+        local list = cjson.decode([[ [{"1\"2\\": -3}, true, 4e0, ]] .. text .. ']')
+        return {list[1]['1"2\\'], list[3], list[4] == tonumber(text)}"#;
+    assert_eq!(Store::new(stopped_clock).eval(code), "*3 :-3 :4 :1");
+}
+
 #[test]
 fn scripts_of_one_request_share_the_time_limit() {
     let store = Store::new(fast_clock);

@@ -1,0 +1,15 @@
+//! Compiles Lua with the hash functions of `src/table_hash.h`.
+
+use std::env;
+
+fn main() {
+    println!("cargo:rerun-if-changed=src/table_hash.h");
+    let flags = env::var("CFLAGS").unwrap_or_default();
+    let flags = format!("{flags} -Isrc -DLUA_USER_H=<table_hash.h>");
+    // SAFETY: this program has only one thread.
+    unsafe { env::set_var("CFLAGS", flags) };
+    let lua = lua_src::Build::new().build(lua_src::Lua51);
+    println!("cargo:rustc-link-search=native={}", lua.lib_dir().display());
+    // The linker reads this crate before `mlua`, so it does not know yet which functions are needed.
+    println!("cargo:rustc-link-lib=static:+whole-archive=lua5.1");
+}
