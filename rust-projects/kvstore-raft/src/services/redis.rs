@@ -174,6 +174,10 @@ impl Handler for ClientHandler {
             if !self.steps.is_empty()
                 && (replies.len() >= MAX_UNSENT_BYTES || coarse_time() >= deadline)
             {
+                // The connection may receive more requests before the next call, so they must be planned after the last step.
+                if self.next == Next::Read {
+                    self.next = Next::Again;
+                }
                 return Next::Again;
             }
         }
@@ -578,6 +582,7 @@ impl ServerInfo for NodeHost {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::Ordering;
     use std::time::Duration;
 
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -625,6 +630,29 @@ mod tests {
             assert_eq!(names, [name]);
             asker.tell(Answer::Replies(vec![Reply::OK]));
         }
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn request_that_arrives_between_two_steps_is_executed() {
+        const PATIENCE: Duration = Duration::from_secs(30);
+        let (inbox, incoming) = NodeHandle::new();
+        let stats = Arc::clone(&inbox.metrics().clients);
+        let mut client = TcpStream::connect(start(inbox, None).await).await.unwrap();
+        let answer = |reply| match tokio::task::block_in_place(|| incoming.next(PATIENCE)) {
+            Some(NodeRequest::Execute(.., asker)) => asker.tell(Answer::Replies(vec![reply])),
+            _ => panic!("expected a client's request"),
+        };
+        client.write_all(b"GET a\nMULTI\n").await.unwrap();
+        // The socket cannot take this reply at once, so the server receives the next request while MULTI waits.
+        answer(Reply::bulk(vec![b'x'; 32 << 20]));
+        client.write_all(b"QUIT\n").await.unwrap();
+        while stats.bytes_in.load(Ordering::Relaxed) < 17 {
+            tokio::task::yield_now().await;
+        }
+        let mut replies = Vec::new();
+        let read = tokio::time::timeout(PATIENCE, client.read_to_end(&mut replies));
+        read.await.expect("QUIT closes the connection").unwrap();
+        assert!(replies.ends_with(b"x\r\n+OK\r\n+OK\r\n"));
     }
 
     #[tokio::test]
