@@ -498,8 +498,9 @@ impl NodeHandle {
         };
         self.enqueue(input(asker), None);
         // Let the other connections add their requests first, so that the node's thread wakes once for all of them.
+        let wake = WakeOnDrop(self);
         tokio::task::yield_now().await;
-        self.wake();
+        drop(wake);
         answered.await.unwrap_or(Answer::Unknown)
     }
 
@@ -531,6 +532,15 @@ impl NodeHandle {
     pub(crate) fn stop(&self) {
         self.waiting.queues().is_stop_requested = true;
         self.send(NodeRequest::Stop);
+    }
+}
+
+/// Wakes the node's thread when it is dropped, also if the request is cancelled.
+struct WakeOnDrop<'a>(&'a NodeHandle);
+
+impl Drop for WakeOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.wake();
     }
 }
 
@@ -580,6 +590,18 @@ mod tests {
         assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
         assert!(matches!(state(&mut export).await, Some(None)));
         assert!(matches!(incoming.try_next(), Some(NodeRequest::Stop)));
+    }
+
+    #[tokio::test]
+    async fn cancelled_request_still_wakes_the_node_thread() {
+        let (inbox, _incoming) = NodeHandle::new();
+        inbox.waiting.queues().is_waiting = true;
+        tokio::select! {
+            biased;
+            _ = inbox.lead() => panic!("the request must wait for its answer"),
+            () = std::future::ready(()) => {}
+        }
+        assert!(!inbox.waiting.queues().is_waiting);
     }
 
     #[test]
