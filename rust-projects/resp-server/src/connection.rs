@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use bytes::BytesMut;
+use bytes::{BufMut, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
@@ -28,15 +28,24 @@ const LINGER_BYTES: usize = 16 << 20;
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Time that a request may take on average. The time above it is *excess time*.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
+/// At least one part in this many of all time is excess time. Otherwise, many tiny requests could pay for slow scripts between them.
+const MIN_EXCESS_DIVISOR: u32 = 10;
 /// Excess time without replies after which the server looks for the end of the stream.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Maximum excess time after the client has closed the connection. Fast requests have no limit, because a client may send writes after CLIENT
+/// Maximum excess time after the client has closed the connection. Fast requests get more time, because a client may send writes after CLIENT
 /// REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
 /// Maximum time of one search for the end of the stream.
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
-/// Size of the waiting input, in bytes, at which the search ends. A fast sender must wait, instead of exceeding the memory budget.
-const READ_AHEAD_BYTES: usize = 4 << 20;
+/// Number of bytes that a search reads for each millisecond of excess time. It is small, so that a fast sender waits instead of exceeding the memory
+/// budget. The total has no limit, because a client could send more than any limit before it closes the connection.
+const READ_AHEAD_BYTES_PER_MS: u64 = 1024;
+/// Maximum number of bytes that one search reads.
+const MAX_READ_AHEAD_BYTES: u64 = 1 << 20;
+/// Maximum number of bytes that a client without the password can send in one turn. Thousands of such clients must not delay other tasks for long.
+const UNAUTHENTICATED_READ_BYTES: usize = 64;
+/// Size of the waiting input, in bytes, above which the server closes a connection that has not authenticated and does not read its replies.
+const UNAUTHENTICATED_WAITING_BYTES: usize = 1024;
 
 /// Reasons why the server closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -93,6 +102,14 @@ impl Requests {
     fn memory_bytes(&mut self) -> usize {
         self.peak_bytes = self.peak_bytes.max(self.needed_bytes());
         self.peak_bytes
+    }
+
+    /// Returns the maximum number of bytes for one read.
+    fn read_limit(&self) -> usize {
+        match self.is_restricted {
+            true => UNAUTHENTICATED_READ_BYTES,
+            false => usize::MAX,
+        }
     }
 
     fn needed_bytes(&self) -> usize {
@@ -230,6 +247,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                         time::sleep(std::mem::take(delay)).await;
                     } else if !self.receive(stopped.as_mut()).await? {
                         return Ok(());
+                    } else if self.requests.is_restricted {
+                        tokio::task::yield_now().await;
                     }
                 }
                 Next::Again => tokio::task::yield_now().await,
@@ -262,10 +281,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         let Some(excess) = self.excess.spend(duration) else {
             return Ok(());
         };
-        let (stream, input) = (&mut self.stream, &mut self.requests.input);
+        let limit = (excess.as_millis() as u64 * READ_AHEAD_BYTES_PER_MS).min(MAX_READ_AHEAD_BYTES);
+        let (mut stream, input) = ((&mut self.stream).take(limit), &mut self.requests.input);
         let before = input.len();
         let finds_end = async {
-            while input.len() < READ_AHEAD_BYTES {
+            while stream.limit() > 0 {
                 input.reserve(MAX_READ_BYTES);
                 if let Ok(0) | Err(_) = stream.read_buf(input).await {
                     return true;
@@ -328,6 +348,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
 
     /// Reads once from the client. Keeps no large buffer while the client is idle.
     fn poll_receive(&mut self, context: &mut Context<'_>) -> Poll<io::Result<usize>> {
+        let limit = self.requests.read_limit();
         let Requests { parser, input, .. } = &mut self.requests;
         let is_between_requests = parser.is_between_requests(input);
         if is_between_requests {
@@ -337,7 +358,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             parser.reserve(input);
         }
         let room = input.capacity() - input.len();
-        match poll_read(&mut self.stream, input, context) {
+        match poll_read(&mut self.stream, input, limit, context) {
             Poll::Ready(received) => {
                 let received = received?;
                 self.read_size.adapt(received, room);
@@ -380,10 +401,10 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
     async fn send_and_receive(&mut self, sent: &mut usize) -> Result<(), ConnectionError> {
         let idle_timeout = self.server.clients.config.idle_timeout;
-        let mut may_receive = true;
+        let (mut may_receive, limit) = (true, self.requests.read_limit());
         loop {
             if self.requests.is_restricted
-                && self.requests.input.len() > Limits::UNAUTHENTICATED.max_request_bytes
+                && self.requests.input.len() > UNAUTHENTICATED_WAITING_BYTES
             {
                 return Err(ConnectionError::Unauthenticated);
             }
@@ -402,7 +423,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                     return Poll::Pending;
                 }
                 input.reserve(MAX_READ_BYTES);
-                poll_read(stream, input, context).map_ok(Progress::Received)
+                poll_read(stream, input, limit, context).map_ok(Progress::Received)
             });
             let progress = tokio::select! {
                 biased;
@@ -456,7 +477,8 @@ impl ExcessTime {
 
     /// Counts a call of the handler. Returns the excess time since the last result, once it reaches [`CHECK_INTERVAL`].
     fn spend(&mut self, duration: Duration) -> Option<Duration> {
-        self.unreported += duration.saturating_sub(self.allowed);
+        let excess = duration.saturating_sub(self.allowed);
+        self.unreported += excess.max(duration / MIN_EXCESS_DIVISOR);
         self.allowed = self.allowed.saturating_sub(duration);
         (self.unreported >= CHECK_INTERVAL).then(|| std::mem::take(&mut self.unreported))
     }
@@ -502,13 +524,15 @@ fn poll_send<S: AsyncWrite + Unpin>(
     Pin::new(stream).poll_flush(context)
 }
 
-/// Appends the result of one read to `buffer`.
+/// Appends the result of one read to `buffer`, at most `limit` bytes.
 fn poll_read<S: AsyncRead + Unpin>(
     stream: &mut S,
     buffer: &mut BytesMut,
+    limit: usize,
     context: &mut Context<'_>,
 ) -> Poll<io::Result<usize>> {
-    let received = ready!(pin!(stream.read_buf(buffer)).poll(context))?;
+    let mut buffer = buffer.limit(limit);
+    let received = ready!(pin!(stream.read_buf(&mut buffer)).poll(context))?;
     Poll::Ready(Ok(received))
 }
 
@@ -562,9 +586,9 @@ mod tests {
             });
             calls.sum::<Duration>().as_millis()
         };
-        assert_eq!(total_ms(1000, 500), 0);
-        assert_eq!(total_ms(1, 51), 5000);
-        assert_eq!(total_ms(10, 60), 5000);
+        assert_eq!(total_ms(1000, 500), 5000, "a tenth of the time");
+        assert_eq!(total_ms(1, 251), 25_000);
+        assert_eq!(total_ms(10, 260), 25_000);
     }
 
     #[test]

@@ -4,9 +4,10 @@
 
 use std::future::{pending, ready};
 use std::io::{ErrorKind, Read, Write};
-use std::net::{SocketAddr, TcpStream};
+use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::time::Duration;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
 
 use resp_server::{Clients, Config, Handler, Next, Requests, Stats, bind, serve};
 use tokio::io::BufWriter;
@@ -30,12 +31,60 @@ impl Handler for Echo {
     }
 }
 
+/// A handler that takes 10 ms for each request, and replies only to the request `LAST`.
+struct Slow;
+
+impl Handler for Slow {
+    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+        let Some(request) = requests.take() else {
+            return Next::Read;
+        };
+        tokio::time::sleep(Duration::from_millis(10)).await;
+        if request.args[0] == "LAST" {
+            Reply::OK.encode(Protocol::Resp2, replies);
+        }
+        Next::Again
+    }
+}
+
+/// A handler that appends one line for each call that gets requests: the number of these requests.
+struct Count;
+
+impl Handler for Count {
+    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+        let count = std::iter::from_fn(|| requests.take()).count();
+        if count > 0 {
+            writeln!(replies, "{count}").unwrap();
+        }
+        Next::Read
+    }
+}
+
 /// Starts a server on a thread that runs until the test's process ends.
 fn start(max_connections: usize) -> (SocketAddr, Arc<Stats>) {
     start_with(max_connections, false)
 }
 
 fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, Arc<Stats>) {
+    let config = Config {
+        max_connections,
+        password: secrets::Secret::new(b"secret").filter(|_| requires_password),
+        ..Config::default()
+    };
+    start_handler(config, || Echo)
+}
+
+/// Returns the settings for one client with the smallest memory budget, 16 MiB.
+fn small_config() -> Config {
+    let mut config = Config {
+        max_connections: 1,
+        ..Config::default()
+    };
+    config.options.max_client_memory_mib = 16;
+    config
+}
+
+fn start_handler<H: Handler>(config: Config, handler: fn() -> H) -> (SocketAddr, Arc<Stats>) {
     let stats = Arc::<Stats>::default();
     let (sender, receiver) = std::sync::mpsc::channel();
     let counted = Arc::clone(&stats);
@@ -48,15 +97,10 @@ fn start_with(max_connections: usize, requires_password: bool) -> (SocketAddr, A
             let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
             let listener = socket.listen(16).unwrap();
             sender.send(listener.local_addr().unwrap()).unwrap();
-            let config = Config {
-                max_connections,
-                password: secrets::Secret::new(b"secret").filter(|_| requires_password),
-                ..Config::default()
-            };
             // Like TLS, this stream keeps bytes until it is flushed.
             let buffered = |socket| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
             let clients = Arc::new(Clients::new(config, counted));
-            serve(listener, clients, buffered, |_| Echo, pending()).await;
+            serve(listener, clients, buffered, |_| handler(), pending()).await;
         });
     });
     (receiver.recv().unwrap(), stats)
@@ -88,6 +132,48 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
         client.read_exact(&mut reply).unwrap();
         assert!(reply == expected, "another reply");
     }
+}
+
+#[test]
+fn fast_sender_without_replies_stays_within_the_memory_budget() {
+    let (addr, _) = start_handler(small_config(), || Slow);
+    let mut client = connect(addr);
+    let mut request = Vec::new();
+    encode_request(&[&b"SET"[..], &vec![b'x'; 256 << 10]], &mut request);
+    client.write_all(&request.repeat(200)).unwrap();
+    client.write_all(b"LAST\n").unwrap();
+    let mut reply = [0; 5];
+    client.read_exact(&mut reply).unwrap();
+    assert_eq!(&reply, b"+OK\r\n");
+}
+
+#[test]
+fn closed_connection_is_noticed_behind_a_long_pipeline() {
+    let (addr, stats) = start_handler(small_config(), || Slow);
+    // These requests have 5 MiB, and would take three hours.
+    connect(addr).write_all(&b"SLOW\n".repeat(1 << 20)).unwrap();
+    let deadline = Instant::now() + Duration::from_secs(60);
+    while stats.bytes_in.load(Ordering::Relaxed) == 0 || stats.connected.load(Ordering::Relaxed) > 0
+    {
+        assert!(Instant::now() < deadline, "the connection is still served");
+        std::thread::sleep(Duration::from_millis(10));
+    }
+}
+
+#[test]
+fn client_without_the_password_gets_short_turns() {
+    let config = Config {
+        password: secrets::Secret::new(b"secret"),
+        ..small_config()
+    };
+    let mut client = connect(start_handler(config, || Count).0);
+    client.write_all(&b"a\n".repeat(2000)).unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+    let mut text = String::new();
+    client.read_to_string(&mut text).unwrap();
+    let counts: Vec<usize> = text.lines().map(|line| line.parse().unwrap()).collect();
+    assert_eq!(counts.iter().sum::<usize>(), 2000);
+    assert!(counts.iter().all(|&count| count <= 32), "{counts:?}");
 }
 
 #[test]
@@ -135,9 +221,7 @@ fn malformed_input_is_answered_after_earlier_requests() {
         text,
         "$4\r\nPING\r\n-ERR Protocol error: expected '$', got '+'\r\n"
     );
-    let errors = stats
-        .protocol_errors
-        .load(std::sync::atomic::Ordering::Relaxed);
+    let errors = stats.protocol_errors.load(Ordering::Relaxed);
     assert_eq!(errors, 1);
 }
 
