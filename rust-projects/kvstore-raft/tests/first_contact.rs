@@ -294,3 +294,13 @@ fn ephemeral_clusters_run_side_by_side_and_leave_nothing() {
         until("the data is removed", || fs::metadata(data).err());
     }
 }
+
+#[test]
+fn node_does_not_start_if_it_cannot_check_the_conflict_file() {
+    let place = place(1, 1);
+    fs::create_dir(place.data_dir(1)).unwrap();
+    std::os::unix::fs::symlink("CONFLICT", place.data_dir(1).join("CONFLICT")).unwrap();
+    let (code, said) = place.refusal(&[]);
+    assert_eq!(code, Some(1));
+    assert!(said.contains("CONFLICT"), "{said}");
+}

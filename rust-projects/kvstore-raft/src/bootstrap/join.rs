@@ -1,10 +1,13 @@
 //! Makes a node a member of a cluster: the node creates a new cluster, joins an existing one, or belongs to one already.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use proto::admin as pb;
 use replica::Member;
+use secrets::SecretError;
+use storage::file::{FileSystem, RealFs};
 
 use super::BootstrapError;
 use super::initial_members::Bootstrap;
@@ -13,7 +16,8 @@ use crate::base::authentication::Authenticator;
 use crate::base::config::Config;
 use crate::base::peer_protocol::{number, read_number};
 use crate::base::tls::Credentials;
-use crate::base::token::{Token, write_private};
+use crate::base::token::{Token, TokenError, write_private};
+use crate::data_dir::DataDirError;
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{is_stored, keep_token, new_token, token_file};
 
@@ -40,7 +44,7 @@ pub(crate) async fn bootstrap_or_join(
     let (given, credentials) = (authenticator.token().cloned(), &authenticator.credentials);
     let is_new = identity.cluster.is_none();
     let conflict = config.data_dir.join(CONFLICT_FILE);
-    if conflict.exists() {
+    if RealFs.exists(&conflict).map_err(DataDirError::from)? {
         return Err(BootstrapError::Conflict(conflict));
     }
     // A cluster that already has a short token keeps working with it.
@@ -105,8 +109,10 @@ pub(crate) async fn bootstrap_or_join(
 /// that stops the node.
 pub(crate) fn record_conflict(dir: &Path) -> BootstrapError {
     let file = dir.join(CONFLICT_FILE);
-    if let Err(error) = write_private(&file, "") {
-        tracing::warn!(%error, "cannot record the conflict with another cluster in the data directory");
+    // Renaming the empty file LOCK needs no free space. The next start creates that file again.
+    let written = write_private(&file, "").or_else(|_| std::fs::rename(dir.join("LOCK"), &file));
+    if let Err(error) = written {
+        tracing::error!(%error, "cannot create the file CONFLICT: do not restart this node with this data directory, because it would serve an empty store");
     }
     BootstrapError::Conflict(file)
 }
@@ -116,6 +122,11 @@ fn check_stored_token(dir: &Path, authenticator: &Authenticator) -> Result<(), B
     let file = token_file(dir);
     match Token::read(&file) {
         Ok(stored) if authenticator.refuses(&stored) => Err(BootstrapError::OtherToken(file)),
+        Err(TokenError::File(SecretError::Read { path, source }))
+            if source.kind() != ErrorKind::NotFound =>
+        {
+            Err(TokenError::from(SecretError::Read { path, source }).into())
+        }
         _ => Ok(()),
     }
 }
@@ -245,4 +256,31 @@ async fn join(
         cluster: Some(cluster),
         ..identity
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs;
+
+    use super::*;
+
+    #[test]
+    fn conflict_is_recorded_if_no_file_can_be_created() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join("LOCK"), "").unwrap();
+        // This directory has the name of the temporary file.
+        fs::create_dir(dir.path().join("CONFLICT.tmp")).unwrap();
+        record_conflict(dir.path());
+        assert!(dir.path().join(CONFLICT_FILE).exists());
+    }
+
+    #[test]
+    fn token_file_that_cannot_be_read_is_not_replaced() {
+        let dir = tempfile::tempdir().unwrap();
+        let authenticator = Authenticator::default();
+        authenticator.set_token(Token::of(1), None);
+        check_stored_token(dir.path(), &authenticator).unwrap();
+        std::os::unix::fs::symlink("TOKEN", token_file(dir.path())).unwrap();
+        check_stored_token(dir.path(), &authenticator).unwrap_err();
+    }
 }
