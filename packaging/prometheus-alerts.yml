@@ -95,6 +95,11 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Nodes or operators connect to {{ $labels.instance }} with a wrong token. Check its log."
+      - alert: KeyproofCertificateExpires
+        expr: kvs_certificate_expiry_timestamp_seconds - time() < 30 * 86400
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate in {{ $labels.option }} of {{ $labels.instance }} expires within 30 days. Replace it, and restart the node."
       - alert: KeyproofBusy
         expr: rate(kvs_requests_total{outcome="busy"}[1m]) > 0
         for: 5m

@@ -4,6 +4,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use commands::Version;
 use raft::NodeId;
@@ -18,6 +19,7 @@ use crate::base::authentication::Authenticator;
 use crate::base::config::{CommonSettings, Config};
 use crate::base::handshake::LogRateLimiter;
 use crate::base::http_listener::Gate;
+use crate::base::now_ms;
 use crate::base::tls::is_local;
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
@@ -38,6 +40,8 @@ use crate::services::{http, redis, tikv};
 const BACKLOG: u32 = 4096;
 /// Memory for the requests and replies of the metrics port.
 const MONITORING_MEMORY_BYTES: usize = 8 << 20;
+/// Number of days before the expiry of a certificate from which the node warns.
+const CERTIFICATE_WARNING_DAYS: u64 = 30;
 
 /// The reason why a node does not start, or stopped with an error.
 #[derive(Debug, thiserror::Error)]
@@ -147,6 +151,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let (inbox, incoming) = NodeHandle::new();
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();
+    services.spawn(watch_certificates(&guard, &inbox));
     let states = Arc::new(OnceLock::new());
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
     let pages = http::pages(inbox.clone(), config.election_timeout);
@@ -216,6 +221,30 @@ fn authenticator(config: &Config, guard: &Guard) -> Result<Authenticator, RunErr
         authenticator.set_token(Token::read(file)?, previous.transpose()?);
     }
     Ok(authenticator)
+}
+
+/// Adds the expiry times of this node's certificates to the metrics. The returned future warns once a day about each certificate that expires
+/// soon. It never completes.
+fn watch_certificates(guard: &Guard, inbox: &NodeHandle) -> impl Future<Output = ()> + use<> {
+    const DAY_S: u64 = 86_400;
+    let expiries = guard.certificate_expiries.clone();
+    let in_metrics = &inbox.metrics().certificate_expiries;
+    in_metrics.get_or_init(|| expiries.clone());
+    async move {
+        loop {
+            for &(option, expiry_s) in &expiries {
+                let days_left = expiry_s.saturating_sub(now_ms() / 1000) / DAY_S;
+                if days_left < CERTIFICATE_WARNING_DAYS {
+                    tracing::warn!(
+                        option,
+                        days_left,
+                        "a certificate expires soon or has expired: replace it, and restart this node"
+                    );
+                }
+            }
+            tokio::time::sleep(Duration::from_secs(DAY_S)).await;
+        }
+    }
 }
 
 /// Refuses messages without a proof of the token as soon as the cluster has no member of release 0.1. Never completes.
@@ -371,8 +400,6 @@ fn settings(config: &Config, identity: &Identity) -> Settings {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use super::*;
 
     #[tokio::test]

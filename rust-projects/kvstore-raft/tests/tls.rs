@@ -262,3 +262,40 @@ fn documented_openssl_commands_create_valid_certificates() {
     let operator = credentials(&files("operator"));
     assert_eq!(status(&place, operator).unwrap(), 1);
 }
+
+#[test]
+fn metrics_show_when_certificates_expire() {
+    let place = place(2, 1);
+    let authority = Authority::new("this cluster");
+    let [node, client] = [("node", 2100), ("client", 2200)]
+        .map(|(name, year)| authority.issue_with(place.path(), name, &["127.0.0.1"], year));
+    let mut options = node.options();
+    options.extend([
+        format!("--client-tls-cert={}", client.cert.display()),
+        format!("--client-tls-key={}", client.key.display()),
+        format!("--metrics-addr={}", place.peer_addr(2)),
+    ]);
+    let _node = place.found_with(1, &options);
+    let (_, page) = until("the node serves metrics", || {
+        test_support::http_get(place.peer_addr(2), "/metrics").ok()
+    });
+    for series in [
+        r#"{option="--tls-cert"} 4102444800"#,
+        r#"{option="--client-tls-cert"} 7258118400"#,
+    ] {
+        let line = format!("\nkvs_certificate_expiry_timestamp_seconds{series}\n");
+        assert!(page.contains(&line), "{page}");
+    }
+}
+
+#[test]
+fn node_warns_about_an_expired_certificate_for_clients() {
+    let place = place(1, 1);
+    let files = Authority::new("clients").issue_with(place.path(), "old", &["127.0.0.1"], 2020);
+    let options = [
+        format!("--client-tls-cert={}", files.cert.display()),
+        format!("--client-tls-key={}", files.key.display()),
+    ];
+    let _node = place.found_with(1, &options);
+    place.logs(1, r#"option="--client-tls-cert" days_left=0"#);
+}

@@ -8,7 +8,9 @@ use std::sync::Arc;
 use secrets::{Secret, SecretError};
 use tokio_rustls::TlsAcceptor;
 
-use super::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles, is_local};
+use super::tls::{
+    AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles, expiry_s, is_local,
+};
 
 /// Password and certificate files that protect a node. Without them it listens on loopback only.
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -73,6 +75,8 @@ pub(crate) struct Guard {
     pub(crate) credentials: Credentials,
     /// True if TiKV clients are refused, because they would bypass the authentication of Redis clients.
     pub(crate) blocks_tikv: bool,
+    /// The option of each certificate that this node shows, and its expiry time in seconds since 1970.
+    pub(crate) certificate_expiries: Vec<(&'static str, u64)>,
 }
 
 impl Access {
@@ -110,7 +114,15 @@ impl Access {
                 "TiKV clients are refused, because they cannot send a password: to serve them, pass --tls-cert or --tikv-without-password"
             );
         }
+        let certificates = [
+            ("--tls-cert", &self.tls.tls_cert),
+            ("--client-tls-cert", &self.client_tls.client_tls_cert),
+        ];
+        let expiry = |(option, path): (_, &Option<PathBuf>)| {
+            Some((option, expiry_s(option, path.as_ref()?)?))
+        };
         Ok(Guard {
+            certificate_expiries: certificates.into_iter().filter_map(expiry).collect(),
             blocks_tikv,
             password: password.map(Arc::new),
             client_tls,

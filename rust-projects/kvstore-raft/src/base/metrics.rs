@@ -150,6 +150,8 @@ pub(crate) struct Metrics {
     pub(crate) lock_waiters: Arc<AtomicUsize>,
     /// Number of timestamps given to clients.
     pub(crate) timestamps: Counter,
+    /// See [`Guard::certificate_expiries`](super::access::Guard::certificate_expiries).
+    pub(crate) certificate_expiries: OnceLock<Vec<(&'static str, u64)>>,
 }
 
 impl Metrics {

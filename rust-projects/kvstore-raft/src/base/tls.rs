@@ -24,7 +24,9 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
-use rustls::{ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier};
+use rustls::{
+    CertificateError, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier,
+};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
 
@@ -238,6 +240,22 @@ impl ClientTlsFiles {
             .map_err(|error| unfit(&error, "--client-tls-key", cert, key))?;
         Ok(Some(Arc::new(server).into()))
     }
+}
+
+/// Returns the time at which the first of the certificates in a file expires, in seconds since 1970; `None` if the file cannot be parsed.
+pub(super) fn expiry_s(option: &str, path: &Path) -> Option<u64> {
+    let (chain, _) = certificates(option, path).ok()?;
+    // rustls reveals this time only in an error. It checks the time before the issuer, so any CA will do.
+    let verifier = verifier(option, path).ok()?;
+    let never = UnixTime::since_unix_epoch(Duration::MAX);
+    let expiry = |certificate| match verifier.verify_client_cert(certificate, &[], never) {
+        Err(rustls::Error::InvalidCertificate(CertificateError::ExpiredContext {
+            not_after,
+            ..
+        })) => Some(not_after.as_secs()),
+        _ => None,
+    };
+    chain.iter().filter_map(expiry).min()
 }
 
 /// Splits `HOST:PORT` into a valid host name or IP address, and a port above 0.

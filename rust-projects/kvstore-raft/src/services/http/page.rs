@@ -63,6 +63,7 @@ pub(crate) fn render(inbox: &NodeHandle, report: Option<&Report>) -> String {
         safe_point(&mut page, report);
     }
     let metrics = inbox.metrics();
+    certificates(&mut page, metrics);
     events(&mut page, metrics);
     requests(&mut page, metrics);
     queues(&mut page, inbox);
@@ -146,6 +147,16 @@ fn safe_point(page: &mut Page, report: &Report) {
     if let Some(ts) = report.safe_point {
         let since_1970 = Duration::from_millis(ts.physical_ms());
         point.series(&[], since_1970.as_secs_f64());
+    }
+}
+
+fn certificates(page: &mut Page, metrics: &Metrics) {
+    let mut expiries = page.gauge(
+        "kvs_certificate_expiry_timestamp_seconds",
+        "Time at which a certificate of this node expires, in seconds since 1970.",
+    );
+    for (option, expiry_s) in metrics.certificate_expiries.get().into_iter().flatten() {
+        expiries = expiries.series(&[("option", option)], expiry_s);
     }
 }
 
