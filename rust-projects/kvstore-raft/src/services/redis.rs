@@ -94,6 +94,7 @@ struct ClientHandler {
     session: Session,
     client: Arc<Client>,
     host: NodeHost,
+    shared: Shared,
     inbox: NodeHandle,
     /// Each step with the protocol for its replies; `None` if the client wants no replies.
     steps: VecDeque<(Option<Protocol>, Step)>,
@@ -196,7 +197,7 @@ impl Handler for ClientHandler {
 
 impl ClientHandler {
     fn new(client: Arc<Client>, shared: Shared, inbox: NodeHandle, clients: Arc<Clients>) -> Self {
-        let failover = Failover::new(shared, client.local.ip());
+        let failover = Failover::new(shared.clone(), client.local.ip());
         Self {
             session: Session::new(client.id()),
             client,
@@ -206,6 +207,7 @@ impl ClientHandler {
                 failover,
                 version: Version::V0_1,
             },
+            shared,
             inbox,
             steps: VecDeque::new(),
             database: Database::default(),
@@ -236,7 +238,14 @@ impl ClientHandler {
                 Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
                     self.host.status = self.inbox.status().await;
                 }
-                Some(name) if name.eq_ignore_ascii_case(b"SELECT") => self.learn_version().await,
+                Some(name) if name.eq_ignore_ascii_case(b"SELECT") => {
+                    if let Err(reply) = self.learn_version(&request.args).await {
+                        // Many clients do not wait for this reply. Their next commands must not run in the old database.
+                        let last = (self.session.reply_protocol(), Step::Reply(reply));
+                        self.steps.push_back(last);
+                        return Next::Close;
+                    }
+                }
                 Some(name) if Failover::is_needed_for(name) => {
                     self.host.failover.refresh(&self.inbox, &self.session).await;
                 }
@@ -301,15 +310,25 @@ impl ClientHandler {
     }
 
     /// Finds out whether the cluster has more than one database. If this node's state is at version 0.1, it may be outdated, so the leader is asked too.
-    async fn learn_version(&mut self) {
-        for kind in [Consistency::StaleRead, self.kind(false)] {
-            if self.host.version == Version::V0_1 {
-                let answer = self.inbox.ask(vec![select(1)], kind).await;
-                if matches!(answer, Answer::Replies(replies) if replies == [Reply::OK]) {
-                    self.host.version = Version::V0_2;
-                }
-            }
+    /// Returns an error reply if the SELECT in `args` needs the leader's answer, but there is none.
+    async fn learn_version(&mut self, args: &[Bytes]) -> Result<(), Reply> {
+        let own = self.shared.look().standing.version;
+        self.host.version = self.host.version.max(own);
+        if self.host.version > Version::V0_1 {
+            return Ok(());
         }
+        let is_needed = args.get(1).is_some_and(|number| number != "0");
+        let kind = match is_needed {
+            true => Consistency::Read,
+            false => self.kind(false),
+        };
+        match self.inbox.ask(vec![select(1)], kind).await {
+            Answer::Replies(replies) if replies == [Reply::OK] => self.host.version = Version::V0_2,
+            Answer::Replies(_) => {}
+            other if is_needed => return Err(refusal(&other)),
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Executes commands in the selected database.
@@ -589,11 +608,19 @@ mod tests {
     use crate::node::request_queue::{Limit, NodeRequest};
 
     async fn start(inbox: NodeHandle, password: Option<&[u8]>) -> std::net::SocketAddr {
+        start_with(ClusterState::default(), inbox, password).await
+    }
+
+    async fn start_with(
+        state: ClusterState,
+        inbox: NodeHandle,
+        password: Option<&[u8]>,
+    ) -> std::net::SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let mut guard = Access::default().guard(addr, addr).unwrap();
         guard.password = password.and_then(secrets::Secret::new).map(Arc::new);
-        let shared = Shared::new(ClusterState::default());
+        let shared = Shared::new(state);
         tokio::spawn(serve(
             listener,
             shared,
@@ -675,5 +702,26 @@ mod tests {
         asker.tell(Answer::Replies(vec![Reply::OK]));
         first.read_exact(&mut told).await.unwrap();
         assert_eq!(&told, b"+OK\r\n");
+    }
+
+    #[tokio::test]
+    async fn busy_node_runs_no_command_in_the_wrong_database() {
+        for (version, expected) in [
+            (Version::V0_2, &["+OK", "-BUSY", "+OK"][..]),
+            (Version::V0_1, &["-BUSY"]),
+        ] {
+            let full = Limit { count: 0, bytes: 1 };
+            let (inbox, _incoming) = NodeHandle::with_limits(full, full);
+            let mut state = ClusterState::default();
+            state.standing.version = version;
+            let addr = start_with(state, inbox, None).await;
+            let mut client = TcpStream::connect(addr).await.unwrap();
+            let pipeline = b"SELECT 1\r\nFLUSHDB\r\nQUIT\r\n";
+            client.write_all(pipeline).await.unwrap();
+            let mut replies = String::new();
+            client.read_to_string(&mut replies).await.unwrap();
+            let codes = replies.lines().filter_map(|line| line.split(' ').next());
+            assert_eq!(codes.collect::<Vec<_>>(), expected);
+        }
     }
 }
