@@ -270,3 +270,28 @@ fn joining_nodes_and_admin_commands_need_the_cluster_token() {
     }
     assert_eq!(place.ask(3, &["SET", "still", "three"]), Reply::OK);
 }
+
+#[test]
+fn only_one_of_two_simultaneous_nodes_gets_a_number() {
+    let place = place(4, 3);
+    let _nodes = founders(&place);
+    let admin = Admin::new(&place);
+    place.ask(1, &["SET", "key", "value"]);
+    for node in 4..10 {
+        let join = async |incarnation: u8| {
+            let add = kvstore_raft::messages::Add {
+                node,
+                peer_addr: place.peer_addr(4),
+                format: kvstore_raft::FORMAT.into(),
+                incarnation: vec![incarnation; 16].into(),
+                ..Default::default()
+            };
+            let mut operator = admin.operator(place.peer_addr(1));
+            operator.order(Order::Add(add)).await
+        };
+        let (first, second) = admin
+            .runtime
+            .block_on(async { tokio::join!(join(1), join(2)) });
+        assert!(first.is_err() || second.is_err(), "node {node}");
+    }
+}

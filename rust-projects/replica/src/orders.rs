@@ -93,6 +93,8 @@ pub enum MembershipError {
 enum Goal {
     /// This entry is applied, and no membership change is in progress.
     Applied(LogId),
+    /// This entry, which announces a new server, is applied. It has no effect if an earlier entry has given the number to another server.
+    Added(LogId, NodeId, Member),
     /// The server with this id is the leader.
     Leads(NodeId),
     /// Enough servers have answered a round of heartbeats after the given round. The change is proposed only then, because a server that answered
@@ -199,8 +201,8 @@ impl Replica {
                 return Ok(());
             }
         }
-        match self.propose_records(vec![Body::Announce(node, member)])? {
-            Ok(id) => self.wait_for(client, Goal::Applied(id), self.settings.give_up),
+        match self.propose_records(vec![Body::Announce(node, member.clone())])? {
+            Ok(id) => self.wait_for(client, Goal::Added(id, node, member), self.settings.give_up),
             Err(why) => self.refuse(client, why),
         }
         Ok(())
@@ -381,6 +383,13 @@ impl Replica {
             Goal::Applied(id) => self
                 .applied_outcome(id)
                 .or(is_late.then_some(Answer::Unknown)),
+            Goal::Added(id, node, ref member) => match self.machine.registry().admits(node, member)
+            {
+                Ok(()) => self
+                    .applied_outcome(id)
+                    .or(is_late.then_some(Answer::Unknown)),
+                Err(why) => Some(Answer::MembershipError(why)),
+            },
             Goal::Leads(node) => match self.core.leader() {
                 Some(leader) if leader == node => Some(Answer::Done(self.machine.applied())),
                 Some(_) if is_late => {
