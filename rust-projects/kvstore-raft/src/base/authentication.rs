@@ -25,6 +25,7 @@
 
 use std::error::Error;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -33,7 +34,7 @@ use ring::hmac;
 use rustls::ConnectionCommon;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::net::{TcpStream, lookup_host};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::{client, server};
@@ -169,7 +170,9 @@ impl Authenticator {
             let target = Arc::clone(&target);
             async move {
                 let (this, host, tokens) = &*target;
-                let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, port, tokens)).await?;
+                // The resolver has its own timeouts. If the first name server is down, each lookup takes several seconds.
+                let addrs: Vec<_> = lookup_host((&*host.to_str(), port)).await?.collect();
+                let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, &addrs, tokens)).await?;
                 stream.map(TokioIo::new)
             }
         });
@@ -184,10 +187,10 @@ impl Authenticator {
     async fn connect(
         &self,
         host: &ServerName<'static>,
-        port: u16,
+        addrs: &[SocketAddr],
         tokens: &[Token; 2],
     ) -> io::Result<Box<dyn Stream>> {
-        let socket = connect_tcp(host, port).await?;
+        let socket = connect_tcp(addrs).await?;
         let has_certificates = self.credentials.are_there();
         match self
             .credentials
@@ -201,9 +204,7 @@ impl Authenticator {
             }
             Ok(stream) if self.allows_old_nodes() => Ok(self.without_proofs(stream)),
             Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
-            Err(_) if self.allows_old_nodes() => {
-                Ok(self.without_proofs(connect_tcp(host, port).await?))
-            }
+            Err(_) if self.allows_old_nodes() => Ok(self.without_proofs(connect_tcp(addrs).await?)),
             _ => Err(ProofError::Unsupported.into()),
         }
     }
@@ -249,8 +250,8 @@ async fn prove(stream: &mut client::TlsStream<impl Stream>, tokens: &[Token; 2])
     Ok(())
 }
 
-async fn connect_tcp(host: &ServerName<'_>, port: u16) -> io::Result<TcpStream> {
-    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect((&*host.to_str(), port))).await??;
+async fn connect_tcp(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
+    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(addrs)).await??;
     socket.set_nodelay(true)?;
     Ok(socket)
 }
@@ -337,7 +338,8 @@ mod tests {
     #[tokio::test]
     async fn connection_to_an_old_node_is_closed_after_the_upgrade() {
         let old_node = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let (host, port) = split_address(&old_node.local_addr().unwrap().to_string()).unwrap();
+        let addrs = [old_node.local_addr().unwrap()];
+        let host = addrs[0].ip().into();
         let (tokens, node) = ([1, 1].map(Token::of), node([1, 1]));
         node.allow_old_nodes(true);
         let accept = async {
@@ -346,7 +348,7 @@ mod tests {
             (tls, old_node.accept().await.unwrap().0)
         };
         let (stream, (_tls, mut accepted)) =
-            tokio::join!(node.connect(&host, port, &tokens), accept);
+            tokio::join!(node.connect(&host, &addrs, &tokens), accept);
         let mut stream = stream.unwrap();
         send(&mut stream, &[1]).await.unwrap();
         assert_eq!(accepted.read_u8().await.unwrap(), 1);
