@@ -12,12 +12,18 @@ use crate::event::{Answer, Client, PeerMessage};
 use crate::machine::MachineError;
 use crate::record::{Body, Record, Request, RequestId};
 use crate::replica::{MAX_BOOT, Replica};
+use crate::scripts::memory_bytes;
 use crate::sessions::WINDOW;
+
+/// For each multiple of this size that the unanswered requests have together, a server waits one more [`crate::Settings::retry`] before it repeats
+/// a request. On a slow network, copies would otherwise delay the requests, and cause further copies.
+const BYTES_PER_RETRY: usize = 256 << 10;
 
 #[derive(Debug)]
 struct Pending {
     client: Client,
     request: Request,
+    bytes: usize,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may be in the log now or later.
     open: BTreeSet<u64>,
     /// Term and leader of the last attempt; `None` before the first attempt, and after a refused attempt.
@@ -118,6 +124,12 @@ impl Requests {
         }
     }
 
+    /// Returns the number of retry intervals after which an attempt counts as lost.
+    fn retry_intervals(&self) -> u32 {
+        let bytes: usize = self.pending.values().map(|pending| pending.bytes).sum();
+        u32::try_from(1 + bytes / BYTES_PER_RETRY).unwrap_or(u32::MAX)
+    }
+
     fn oldest(&self, sequence: u64) -> u64 {
         self.pending
             .keys()
@@ -151,6 +163,7 @@ impl Replica {
             self.requests.last_sequence = next;
             let pending = Pending {
                 client,
+                bytes: memory_bytes(&request),
                 request,
                 open: BTreeSet::new(),
                 given: None,
@@ -183,6 +196,7 @@ impl Replica {
             return Ok(());
         };
         let term = self.core.hard_state().term;
+        let retry = self.settings.retry * self.requests.retry_intervals();
         let mut records = Vec::new();
         for &sequence in sequences {
             let origin = self.origin(sequence);
@@ -199,7 +213,7 @@ impl Replica {
             self.requests.attempts += 1;
             let attempt = self.requests.attempts;
             pending.open.insert(attempt);
-            pending.next_try = self.now.time + self.settings.retry;
+            pending.next_try = self.now.time + retry;
             let request = pending.request.clone();
             if leader == self.core.id() {
                 records.push((
@@ -347,6 +361,9 @@ impl Replica {
         };
         pending.open.remove(&attempt);
         pending.given = None;
+        if pending.open.is_empty() {
+            pending.next_try = pending.next_try.min(self.now.time + self.settings.retry);
+        }
         if matches!(why, Refused::Busy | Refused::DiskFull) && pending.open.is_empty() {
             self.actions
                 .answers

@@ -96,7 +96,7 @@ impl Queue {
     }
 }
 
-fn memory_bytes(request: &Request) -> usize {
+pub(crate) fn memory_bytes(request: &Request) -> usize {
     const OVERHEAD_BYTES: usize = 64;
     let arguments = request.iter().flatten();
     arguments.fold(OVERHEAD_BYTES, |sum, argument| {

@@ -242,6 +242,21 @@ fn entries_from_before_a_restart_count_for_the_log_limit() {
 }
 
 #[test]
+fn follower_repeats_large_writes_later_than_small_ones() {
+    for (bytes, earliest_ms) in [(10, 400), (1 << 20, 2400)] {
+        let mut cluster = Cluster::new(|_| {});
+        let follower = cluster.follower();
+        cluster.cut_off.insert(follower);
+        let write = cluster.write(follower, &set(bytes));
+        cluster.cut_off.clear();
+        cluster.pass(earliest_ms);
+        assert_eq!(cluster.answer(write), None, "{bytes} bytes");
+        cluster.pass(200);
+        assert!(applied(&mut cluster, write), "{bytes} bytes");
+    }
+}
+
+#[test]
 fn slow_write_through_a_follower_is_in_the_log_once() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
