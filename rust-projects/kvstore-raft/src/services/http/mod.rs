@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. Clients of these pages cause at most one waiting
-//! request to the node's thread, and can use only a few connections.
+//! request to the node's thread. Simultaneous requests share one result, so a flood of them does not delay heartbeats.
 //!
 //! # Limits
 //!
@@ -19,7 +19,7 @@
 mod page;
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use axum::Router;
 use axum::extract::State;
@@ -27,6 +27,7 @@ use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use bytes::Bytes;
 use resp_server::prometheus;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
@@ -46,6 +47,15 @@ struct Watched {
     patience: Duration,
     /// The request for a report that the node's thread has not answered yet; `None` if there is none.
     open: Mutex<Option<oneshot::Receiver<Report>>>,
+    /// The latest pages, and the time at which they were complete.
+    latest: Mutex<Option<(Instant, Pages)>>,
+}
+
+/// The content of `/metrics` and `/healthz`.
+#[derive(Clone)]
+struct Pages {
+    metrics: Bytes,
+    health: Result<(), String>,
 }
 
 /// Returns the routes `/metrics`, `/healthz` and `/livez`.
@@ -55,6 +65,7 @@ pub(crate) fn pages(inbox: NodeHandle, election_timeout: Duration) -> Router {
         max_silence: election_timeout * MAX_SILENCE,
         patience: PATIENCE,
         open: Mutex::new(None),
+        latest: Mutex::new(None),
     });
     Router::new()
         .route("/metrics", get(show_metrics))
@@ -64,8 +75,7 @@ pub(crate) fn pages(inbox: NodeHandle, election_timeout: Duration) -> Router {
 }
 
 async fn show_metrics(State(watched): State<Arc<Watched>>) -> Response {
-    let report = watched.report().await;
-    let page = page::render(&watched.inbox, report.as_ref());
+    let page = watched.pages().await.metrics;
     ([(CONTENT_TYPE, prometheus::CONTENT_TYPE)], page).into_response()
 }
 
@@ -74,7 +84,7 @@ async fn show_health(State(watched): State<Arc<Watched>>) -> (StatusCode, String
         false => {
             Err("this node does not belong to a cluster yet: it waits for the other initial members, or for the cluster to accept it".to_owned())
         }
-        true => health(watched.report().await.as_ref(), watched.max_silence),
+        true => watched.pages().await.health,
     };
     match health {
         Ok(()) => (StatusCode::OK, "ok\n".to_owned()),
@@ -94,6 +104,22 @@ fn health(report: Option<&Report>, max_silence: Duration) -> Result<(), String> 
 }
 
 impl Watched {
+    /// Creates the pages, unless another request completes them in the meantime.
+    async fn pages(&self) -> Pages {
+        let arrived = Instant::now();
+        let mut latest = self.latest.lock().await;
+        if let Some((_, pages)) = latest.as_ref().filter(|(at, _)| *at > arrived) {
+            return pages.clone();
+        }
+        let report = self.report().await;
+        let pages = Pages {
+            metrics: page::render(&self.inbox, report.as_ref()).into(),
+            health: health(report.as_ref(), self.max_silence),
+        };
+        *latest = Some((Instant::now(), pages.clone()));
+        pages
+    }
+
     /// Returns the report of the node's thread; `None` if it does not answer in time.
     async fn report(&self) -> Option<Report> {
         if !self.inbox.is_taken_from() {
@@ -175,6 +201,7 @@ mod tests {
             max_silence: Duration::ZERO,
             patience: Duration::from_millis(20),
             open: Mutex::new(None),
+            latest: Mutex::new(None),
         };
         assert!(watched.report().await.is_none());
         assert!(
@@ -197,6 +224,29 @@ mod tests {
             assert!(asked.send(report(Some(2), 0)).is_ok());
         });
         assert_eq!(found.unwrap().status.leader, Some(2));
+    }
+
+    #[tokio::test]
+    async fn simultaneous_requests_share_one_report() {
+        let (inbox, incoming) = NodeHandle::new();
+        assert!(incoming.next(Duration::ZERO).is_none());
+        let watched = Arc::new(Watched {
+            inbox,
+            max_silence: Duration::ZERO,
+            patience: PATIENCE,
+            open: Mutex::new(None),
+            latest: Mutex::new(None),
+        });
+        let answer_once = async {
+            let Some(NodeRequest::Report(asked)) = incoming.try_next() else {
+                panic!("expected a request for a report");
+            };
+            assert!(asked.send(report(Some(2), 0)).is_ok());
+        };
+        let state = || State(Arc::clone(&watched));
+        let (_, (status, why), ()) =
+            tokio::join!(show_metrics(state()), show_health(state()), answer_once);
+        assert_eq!(status, StatusCode::OK, "{why}");
     }
 
     #[tokio::test]
