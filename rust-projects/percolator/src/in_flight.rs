@@ -131,14 +131,15 @@ impl ConcurrencyManager {
     }
 }
 
-fn refuse<'a>(in_flight: impl Iterator<Item = &'a LockInfo>, at: &ReadAt) -> Result<(), Refusal> {
-    let locks: Vec<_> = in_flight
-        .filter(|lock| lock.min_commit_ts <= at.ts && !at.bypass.contains(&lock.start_ts))
-        .cloned()
-        .collect();
-    match locks.is_empty() {
-        true => Ok(()),
-        false => Err(Refusal::Locked(locks)),
+/// Refuses a read with the first lock that blocks it. A list of all locks could be much larger than the read's request.
+fn refuse<'a>(
+    mut in_flight: impl Iterator<Item = &'a LockInfo>,
+    at: &ReadAt,
+) -> Result<(), Refusal> {
+    match in_flight.find(|lock| lock.min_commit_ts <= at.ts && !at.bypass.contains(&lock.start_ts))
+    {
+        None => Ok(()),
+        Some(lock) => Err(Refusal::Locked(vec![lock.clone()])),
     }
 }
 
@@ -326,5 +327,15 @@ mod tests {
             in_flight.read_keys(&["k".into()], &ReadAt::new(Timestamp(50))),
             Ok(())
         );
+    }
+
+    #[test]
+    fn refused_read_gets_only_the_first_lock() {
+        let mut in_flight = ConcurrencyManager::new();
+        let [mut request, _] = modes().map(request);
+        request.mutations.push(Mutation::new("l", Intent::Delete));
+        in_flight.begin(1, &mut request);
+        let refused = in_flight.read_range(&KeyRange::all(), &ReadAt::new(Timestamp(40)));
+        assert!(matches!(refused, Err(Refusal::Locked(locks)) if locks.len() == 1));
     }
 }
