@@ -86,7 +86,7 @@ pub use registry::{Member, Registry};
 pub use replica::{MAX_BOOT, OpenError, Recovered, Replica};
 pub use sessions::WINDOW;
 pub use snapshot::{Restore, Snapshot};
-pub use space::{SAFE_POINTS_KEY, Space};
+pub use space::{RAW_COLUMN, SAFE_POINTS_KEY, Space};
 pub use staging::{ReceivedSnapshot, SnapshotReceiver, Staging};
 pub use stopping::Stop;
 pub use stream::{CHUNK_BYTES, Encoder, SnapshotCheck, StreamError};

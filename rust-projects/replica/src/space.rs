@@ -42,7 +42,7 @@ const LOCK_COLUMN: &[u8] = b"l";
 /// The first byte of the engine keys of commit and rollback records.
 const WRITE_COLUMN: &[u8] = b"w";
 /// The first byte of the engine keys of the raw values of TiKV clients.
-const RAW_COLUMN: &[u8] = b"k";
+pub const RAW_COLUMN: u8 = b'k';
 /// Length of a rollback record in bytes. Commit records are longer.
 const ROLLBACK_BYTES: usize = 2;
 
@@ -318,18 +318,18 @@ impl Replica {
     }
 
     fn purpose_of_changes(&self, batch: &Batch) -> Purpose {
-        let exists = |key| {
-            self.machine
-                .engine()
-                .latest()
-                .contains(key)
-                .unwrap_or(false)
+        // A heartbeat can make a lock a few bytes longer.
+        let hardly_grows = |key, value: &[u8]| {
+            let old = self.machine.engine().latest().get(key);
+            matches!(old, Ok(Some(old)) if value.len() <= old.len() + 4)
         };
         match batch.ops() {
             // A new raw value can be longer than the old one, and would stay in the reserve.
-            [Op::Put { key, .. }] if key.starts_with(RAW_COLUMN) => Purpose::Growth,
+            [Op::Put { key, .. }] if key.starts_with(&[RAW_COLUMN]) => Purpose::Growth,
             // Transactions need new timestamps to read, and a new safe point to free space. Both overwrite one small record.
-            [Op::Put { key, value }] if value.len() <= 256 && exists(key) => Purpose::Deletion,
+            [Op::Put { key, value }] if value.len() <= 256 && hardly_grows(key, value) => {
+                Purpose::Deletion
+            }
             [Op::Put { key, .. }] if key == SAFE_POINTS_KEY => Purpose::Deletion,
             _ if self.ends_transactions(batch) => Purpose::of(batch).max(Purpose::Deletion),
             _ => Purpose::of(batch),

@@ -356,18 +356,24 @@ fn flushall_makes_room_for_waiting_deletions_of_long_keys() {
 }
 
 #[test]
-fn raw_value_cannot_grow_on_a_full_disk() {
+fn raw_values_and_locks_cannot_grow_on_a_full_disk() {
     let mut cluster = Cluster::new(|_| {});
-    let put = |cluster: &mut Cluster, value: &'static str| {
+    let put = |cluster: &mut Cluster, key: &'static str, value: &'static str| {
         let leader = &cluster.servers[&cluster.leader()];
         let term = leader.core().hard_state().term;
         let epoch = leader.machine().region().epoch;
         let mut batch = Batch::new();
-        batch.put("key", value);
+        batch.put(key, value);
         let changes = Changes { term, epoch, batch };
         cluster.ask(|client| Event::Decided(vec![(client, changes)]))
     };
-    assert!(matches!(put(&mut cluster, "v"), Answer::Done(_)));
+    // The first byte of a key selects the column.
+    for key in ["key", "lock"] {
+        assert!(matches!(put(&mut cluster, key, "v"), Answer::Done(_)));
+    }
     measure(&mut cluster, &[1, 2, 3], 0);
-    assert_eq!(Some(put(&mut cluster, "longer")), FULL);
+    for key in ["key", "lock"] {
+        assert_eq!(Some(put(&mut cluster, key, "a longer value")), FULL);
+    }
+    assert!(matches!(put(&mut cluster, "lock", "w"), Answer::Done(_)));
 }
