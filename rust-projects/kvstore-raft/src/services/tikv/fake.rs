@@ -36,6 +36,8 @@ pub(super) struct Led {
     pub(super) pause: tokio::sync::Mutex<()>,
     /// Larger changes are refused as on a full disk.
     pub(super) room_bytes: AtomicUsize,
+    /// Number of further changes that the node accepts. Later ones are refused as on a full disk.
+    pub(super) changes_left: AtomicU64,
     pub(super) engine: Arc<MemoryEngine>,
 }
 
@@ -43,6 +45,7 @@ impl Led {
     fn has_room(&self, batch: &Batch) -> bool {
         let sizes = batch.ops().iter().map(commands::keyspace::op_bytes);
         sizes.sum::<usize>() <= self.room_bytes.load(Ordering::Relaxed)
+            && self.changes_left.load(Ordering::Relaxed) > 0
     }
 
     fn serve(&self, incoming: &RequestReceiver) {
@@ -64,6 +67,7 @@ impl Led {
                 NodeRequest::Decided(changes, asker) => asker.tell(match leads {
                     true if !self.has_room(&changes.batch) => Answer::Refused(Refused::DiskFull),
                     true => {
+                        self.changes_left.fetch_sub(1, Ordering::Relaxed);
                         self.engine.write(&changes.batch).unwrap();
                         Answer::Done(LogId { term: 1, index: 1 })
                     }
@@ -108,6 +112,7 @@ impl World {
             questions: AtomicU64::new(0),
             pause: tokio::sync::Mutex::default(),
             room_bytes: AtomicUsize::new(usize::MAX),
+            changes_left: AtomicU64::new(u64::MAX),
             engine: Arc::new(MemoryEngine::new()),
         });
         let serving = Arc::clone(&node);

@@ -31,20 +31,19 @@ fn expiry(now_ms: u64, ttl_s: u64) -> Option<u64> {
     (ttl_s > 0).then(|| now_ms.saturating_add(ttl_s.saturating_mul(1000)))
 }
 
+/// Writes keys in one entry of the log. Each change has a key, a value or `None`, and a time to live in seconds.
 async fn write(
     store: &Arc<Store>,
     epoch: Epoch,
-    changes: Vec<(Bytes, Option<Bytes>)>,
-    ttl_s: u64,
+    changes: impl IntoIterator<Item = (Bytes, Option<Bytes>, u64)>,
 ) -> Result<()> {
-    for value in changes.iter().filter_map(|(_, value)| value.as_ref()) {
-        check_value(value)?;
-    }
-    let write = Write {
-        changes,
-        expires_at_ms: expiry(store.leader_now_ms().await?, ttl_s),
-    };
-    store.change(write, epoch).await
+    let now_ms = store.leader_now_ms().await?;
+    let changes = changes.into_iter().map(|(key, value, ttl_s)| {
+        check_value(value.as_deref().unwrap_or_default())?;
+        Ok((key, value, expiry(now_ms, ttl_s)))
+    });
+    let changes = changes.collect::<Result<_>>()?;
+    store.change(Write { changes }, epoch).await
 }
 
 pub(super) async fn get(
@@ -85,7 +84,7 @@ pub(super) async fn batch_get(
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
-    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
+    let (pairs, _) = look_limited(store, &*view, |view| {
         let mut pairs = Pairs::default();
         for key in &request.keys {
             if let Some(value) = value_of(view, key, now_ms)? {
@@ -93,7 +92,8 @@ pub(super) async fn batch_get(
             }
         }
         Ok(pairs)
-    })?;
+    })
+    .await?;
     Ok(pb::RawBatchGetResponse {
         pairs: pairs.found,
         ..pb::RawBatchGetResponse::default()
@@ -105,8 +105,8 @@ pub(super) async fn put(
     request: pb::RawPutRequest,
 ) -> Result<pb::RawPutResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.key])?;
-    let changes = vec![(request.key, Some(request.value))];
-    write(store, epoch, changes, request.ttl).await?;
+    let change = (request.key, Some(request.value), request.ttl);
+    write(store, epoch, [change]).await?;
     Ok(pb::RawPutResponse::default())
 }
 
@@ -117,30 +117,15 @@ pub(super) async fn batch_put(
     let named = request.pairs.iter().map(|pair| &pair.key);
     let epoch = admit(store, request.context.as_ref(), named)?;
     // The request has one time to live for all pairs, or one for each.
-    let ttl_s = match request.ttls.as_slice() {
-        [] => request.ttl,
-        [first, rest @ ..] if rest.iter().all(|ttl| ttl == first) => *first,
-        _ => return batch_put_each(store, epoch, request).await,
-    };
-    let pairs = request.pairs.into_iter();
-    let changes = pairs.map(|pair| (pair.key, Some(pair.value)));
-    write(store, epoch, changes.collect(), ttl_s).await?;
-    Ok(pb::RawBatchPutResponse::default())
-}
-
-async fn batch_put_each(
-    store: &Arc<Store>,
-    epoch: Epoch,
-    request: pb::RawBatchPutRequest,
-) -> Result<pb::RawBatchPutResponse> {
-    if request.ttls.len() != request.pairs.len() {
+    let (ttls, pairs) = (request.ttls, request.pairs);
+    if ttls.len() != pairs.len() && ttls.iter().any(|&ttl| ttl != ttls[0]) {
         let why = "expected one time to live for all pairs, or one for each pair".into();
         return Err(Failure::Invalid(why));
     }
-    for (pair, ttl_s) in request.pairs.into_iter().zip(request.ttls) {
-        let changes = vec![(pair.key, Some(pair.value))];
-        write(store, epoch, changes, ttl_s).await?;
-    }
+    let of_all = ttls.first().copied().unwrap_or(request.ttl);
+    let ttls = ttls.into_iter().chain(std::iter::repeat(of_all));
+    let change = |(pair, ttl_s): (pb::KvPair, u64)| (pair.key, Some(pair.value), ttl_s);
+    write(store, epoch, pairs.into_iter().zip(ttls).map(change)).await?;
     Ok(pb::RawBatchPutResponse::default())
 }
 
@@ -149,7 +134,7 @@ pub(super) async fn delete(
     request: pb::RawDeleteRequest,
 ) -> Result<pb::RawDeleteResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.key])?;
-    write(store, epoch, vec![(request.key, None)], 0).await?;
+    write(store, epoch, [(request.key, None, 0)]).await?;
     Ok(pb::RawDeleteResponse::default())
 }
 
@@ -158,8 +143,8 @@ pub(super) async fn batch_delete(
     request: pb::RawBatchDeleteRequest,
 ) -> Result<pb::RawBatchDeleteResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    let changes = request.keys.into_iter().map(|key| (key, None));
-    write(store, epoch, changes.collect(), 0).await?;
+    let changes = request.keys.into_iter().map(|key| (key, None, 0));
+    write(store, epoch, changes).await?;
     Ok(pb::RawBatchDeleteResponse::default())
 }
 
@@ -270,11 +255,12 @@ pub(super) async fn scan(
     let range = admission.scan(range, direction)?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.limit, request.key_only);
-    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
+    let (pairs, _) = look_limited(store, &*view, |view| {
         let mut pairs = Pairs::default();
         pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
         Ok(pairs)
-    })?;
+    })
+    .await?;
     Ok(pb::RawScanResponse {
         kvs: pairs.found,
         ..pb::RawScanResponse::default()
@@ -294,13 +280,14 @@ pub(super) async fn batch_scan(
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.each_limit, request.key_only);
-    let (pairs, _) = look_limited(&*view, &store.used_bytes, |view| {
+    let (pairs, _) = look_limited(store, &*view, |view| {
         let mut pairs = Pairs::default();
         for range in &ranges {
             pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;
         }
         Ok(pairs)
-    })?;
+    })
+    .await?;
     Ok(pb::RawBatchScanResponse {
         kvs: pairs.found,
         ..pb::RawBatchScanResponse::default()

@@ -48,7 +48,8 @@ pub(super) async fn check_status(
         now: Timestamp(request.current_ts),
         rollback_if_unknown: request.rollback_if_not_exist,
         about_pessimistic_lock: request.resolving_pessimistic_lock,
-        force_two_phases: request.force_sync_commit,
+        // Ignore `force_sync_commit`: `finish` finds out itself whether the transaction has changed to two phases.
+        force_two_phases: false,
     };
     let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
@@ -83,13 +84,13 @@ async fn status(
     epoch: Epoch,
     region: &KeyRange,
 ) -> Result<TxnStatus> {
-    let (now, force_two_phases) = (check.now, check.force_two_phases);
+    let now = check.now;
     match store.change_unlimited(check.clone(), epoch).await {
         Err(Failure::Refused(Refusal::TxnNotFound { .. })) => {
             unknown_at_primary(store, check, epoch, region).await
         }
         Ok(TxnStatus::Alive { lock, .. })
-            if lock.is_expired(now) && !force_two_phases && are_in(region, &lock.secondaries) =>
+            if lock.is_expired(now) && are_in(region, &lock.secondaries) =>
         {
             finish(store, lock, check, epoch).await
         }
@@ -357,16 +358,35 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
             return Ok(());
         };
         range.start = Bound::Excluded(last.key.clone());
+        let mut groups = BTreeMap::<_, Vec<LockInfo>>::new();
         for lock in locks {
-            finish_lock(store, lock, epoch).await?;
+            let is_pessimistic = lock.kind == LockKind::Pessimistic;
+            let group = (
+                lock.start_ts,
+                lock.primary.clone(),
+                is_pessimistic,
+                lock.min_commit_ts,
+            );
+            groups.entry(group).or_default().push(lock);
+        }
+        for locks in groups.into_values() {
+            let keys: Vec<_> = locks.iter().map(|lock| lock.key.clone()).collect();
+            for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
+                finish_locks(store, &locks[0], keys.to_vec(), epoch).await?;
+            }
         }
     }
 }
 
-/// Commits or removes a lock of a transaction that started at or below the safe point. This must succeed for every lock that a client can
-/// write, because garbage collection cannot continue until the lock is gone.
-async fn finish_lock(store: &Arc<Store>, lock: LockInfo, epoch: Epoch) -> Result<()> {
-    let (keys, start_ts) = (vec![lock.key], lock.start_ts);
+/// Commits or removes the locks on `keys`, which have the same outcome as `lock`. Their transaction started at or below the safe point. This
+/// must succeed for every lock that a client can write, because garbage collection cannot continue until the lock is gone.
+async fn finish_locks(
+    store: &Arc<Store>,
+    lock: &LockInfo,
+    keys: Vec<Bytes>,
+    epoch: Epoch,
+) -> Result<()> {
+    let start_ts = lock.start_ts;
     if lock.kind == LockKind::Pessimistic {
         // The key was not prewritten, so its value is the same whether the transaction is committed or not.
         let release = Release {
@@ -377,7 +397,7 @@ async fn finish_lock(store: &Arc<Store>, lock: LockInfo, epoch: Epoch) -> Result
         return store.change_unlimited(release, epoch).await;
     }
     let check = CheckStatus {
-        primary: lock.primary,
+        primary: lock.primary.clone(),
         start_ts,
         caller_start_ts: Timestamp::ZERO,
         now: Timestamp::MAX,

@@ -96,7 +96,7 @@ pub(super) enum Failure {
     TooLarge(usize),
     /// The result does not fit into a reply, or the request reads too much.
     #[error(
-        "the result does not fit into a reply of 4 MiB, or the request reads more than 256 MiB: request fewer pairs at a time"
+        "the result does not fit into a reply of 4 MiB, or the request reads more than 256 MiB or for more than 10 s: request fewer pairs at a time"
     )]
     ReplyTooLong,
     /// An internal error of this node.
@@ -121,6 +121,8 @@ impl From<storage::Error> for Failure {
 
 /// Maximum number of requests that check or resolve locks at the same time.
 const MAX_RESOLVING: usize = 32;
+/// Maximum number of other requests that read for a long time. Each needs a thread, and continues after its client has disconnected.
+const MAX_LONG_READS: usize = 32;
 
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
@@ -132,12 +134,13 @@ pub(super) struct Store {
     tickets: AtomicU64,
     /// Size of the values that the running requests have read, and of their changes.
     pub(super) used_bytes: Arc<AtomicUsize>,
+    pub(super) long_reads: Semaphore,
     pub(super) to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
     /// the time it takes its snapshot until it is applied.
     deleting: Arc<RwLock<()>>,
     /// Limits the number of requests that check or resolve the locks of other transactions. Each can hold megabytes of keys while it waits.
-    /// Garbage collection needs no permit, because it resolves one lock at a time.
+    /// Garbage collection needs no permit, because it sends one request at a time.
     pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,
@@ -199,6 +202,7 @@ impl Store {
             state: Mutex::default(),
             tickets: AtomicU64::new(1),
             used_bytes: Arc::default(),
+            long_reads: Semaphore::new(MAX_LONG_READS),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
             resolving: Semaphore::new(MAX_RESOLVING),
@@ -325,7 +329,7 @@ impl Store {
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
         let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
-        Ok(look_limited(&*view, &self.used_bytes, decide)?.0.reply)
+        Ok(look_limited(self, &*view, decide).await?.0.reply)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
@@ -451,13 +455,17 @@ impl Store {
             let points = safe_points(&*view)?;
             points.check(start_ts).map_err(Failure::Refused)?;
         }
-        let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
+        let decide =
+            |view: &dyn Reader| request.decide(MvccReader::new(view)).map_err(Failure::from);
         let decided = match reads {
             Reads::Unlimited => look(&*view, decide),
             Reads::Limited => {
-                look_limited(&*view, &self.used_bytes, decide).and_then(|(decided, memory)| {
+                let read = look_limited(self, &*view, |view| Ok(decide(view))).await;
+                read.and_then(|(decided, memory)| {
+                    // A refusal keeps the memory too, because it may list many locks.
+                    let (memory, decided) = (held.memory.insert(memory), decided?);
                     // The changes can be much larger than the request, and may wait for the log.
-                    held.memory.insert(memory).add(size(&decided.changes))?;
+                    memory.add(size(&decided.changes))?;
                     Ok(decided)
                 })
             }
@@ -608,7 +616,12 @@ impl Store {
                 Answer::Refused(Refused::Busy) => return Err(Failure::Busy),
                 Answer::Refused(Refused::DiskFull) => return Err(Failure::DiskFull),
                 Answer::Refused(_) | Answer::NoLeader => return Err(Failure::NotLeader),
-                _ => return Err(Failure::Unknown),
+                _ => {
+                    // The node may have stopped for a repair, and does not show yet that it no longer leads. The reads that have waited
+                    // for these changes must not continue without them.
+                    self.state().lead = None;
+                    return Err(Failure::Unknown);
+                }
             }
         }
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Acquire, BatchGet, Commit, Get, Heartbeat, Intent, Mode, Mutation, Pair, Prewrite, Refusal,
-    Release, Rollback, Scan, Timestamp,
+    Acquire, BatchGet, CheckStatus, Commit, Get, Heartbeat, Intent, Mode, Mutation, Pair, Prewrite,
+    Refusal, Release, Rollback, Scan, Timestamp,
 };
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
 use proto::tikv::kvrpcpb::{self as pb, Op};
@@ -24,6 +24,9 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// Maximum time to wait for a lock, even if the client asks for more. Afterwards the client checks whether the lock's owner is still alive.
 const MAX_WAIT: Duration = Duration::from_secs(1);
+
+/// Maximum time for which a lock stays valid after the request that has set its lifetime, in milliseconds. TiKV's clients ask for no more.
+const MAX_LIFETIME_MS: u64 = 120_000;
 
 /// Maximum number and total size of the secondary keys of an asynchronous commit. Each request that finds the lock on the primary key reads
 /// them all.
@@ -122,6 +125,16 @@ fn locks_must_fit(keys: usize, primary: &[u8]) -> Result<()> {
     }
 }
 
+/// Shortens the lifetime `ttl_ms` of a lock, which counts from `start_ts`, so that it ends at most [`MAX_LIFETIME_MS`] from now.
+async fn lifetime_ms(store: &Store, start_ts: u64, ttl_ms: u64) -> Result<u64> {
+    if ttl_ms <= MAX_LIFETIME_MS {
+        return Ok(ttl_ms);
+    }
+    let now_ms = store.timestamps(&[1]).await?[0].last().physical_ms();
+    let age_ms = now_ms.saturating_sub(Timestamp(start_ts).physical_ms());
+    Ok(ttl_ms.min(age_ms + MAX_LIFETIME_MS))
+}
+
 /// Checks the secondary keys of an asynchronous commit.
 fn check_secondaries(keys: &[Bytes]) -> Result<()> {
     let (count, bytes) = (keys.len(), keys.iter().map(Bytes::len).sum::<usize>());
@@ -208,7 +221,7 @@ pub(super) async fn prewrite(
         mutations,
         primary: request.primary_lock,
         start_ts: Timestamp(request.start_version),
-        ttl_ms: request.lock_ttl,
+        ttl_ms: lifetime_ms(store, request.start_version, request.lock_ttl).await?,
         txn_size: request.txn_size,
         min_commit_ts: Timestamp(request.min_commit_ts),
         for_update_ts: Timestamp(request.for_update_ts),
@@ -236,7 +249,22 @@ pub(super) async fn commit(
     let (mode, context) = (route::Mode::Transactional, request.context.as_ref());
     let admission = Admission::of_keys(store, mode, context, &request.keys)?;
     let epoch = admission.epoch();
-    store.check_not_in_future([request.commit_version]).await?;
+    let checked = store.check_not_in_future([request.commit_version]).await;
+    if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, request.keys.first()) {
+        // This error tells the client that its transaction is aborted, so let the locks expire now. The request has no effect unless
+        // `first` is the primary key of a two-phase commit.
+        let expire = CheckStatus {
+            primary: first.clone(),
+            start_ts: Timestamp(request.start_version),
+            caller_start_ts: Timestamp::ZERO,
+            now: Timestamp::MAX,
+            rollback_if_unknown: false,
+            about_pessimistic_lock: false,
+            force_two_phases: false,
+        };
+        let _ = store.change(expire, epoch).await;
+    }
+    checked?;
     let mut commit = Commit {
         keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
@@ -293,7 +321,7 @@ pub(super) async fn lock(
         primary: request.primary_lock,
         start_ts: Timestamp(request.start_version),
         for_update_ts: Timestamp(request.for_update_ts),
-        ttl_ms: request.lock_ttl,
+        ttl_ms: lifetime_ms(store, request.start_version, request.lock_ttl).await?,
         min_commit_ts: Timestamp(request.min_commit_ts),
     };
     let deadline = Instant::now() + patience(request.wait_timeout);
@@ -344,7 +372,7 @@ pub(super) async fn heartbeat(
     let heartbeat = Heartbeat {
         primary: request.primary_lock,
         start_ts: Timestamp(request.start_version),
-        ttl_ms: request.advise_lock_ttl,
+        ttl_ms: lifetime_ms(store, request.start_version, request.advise_lock_ttl).await?,
     };
     let lock_ttl = store.change(heartbeat, epoch).await?;
     Ok(pb::TxnHeartBeatResponse {

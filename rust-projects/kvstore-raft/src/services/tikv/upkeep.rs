@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use percolator::{Collect, MvccReader, Timestamp, deletions_per_batch, garbage};
-use raft::Term;
 use storage::KeyRange;
 use tokio::time::sleep;
 
@@ -54,21 +53,31 @@ pub(super) async fn renew_windows(store: Arc<Store>) {
     }
 }
 
+/// The latest pass of garbage collection over all keys. After a failure, the next round continues it. Otherwise a pass that takes longer
+/// than the time between two failures would never reach the last keys.
+#[derive(Default)]
+struct Pass {
+    safe_point: Timestamp,
+    /// The keys that are left; `None` if the pass is complete.
+    rest: Option<KeyRange>,
+}
+
 /// Removes old versions. Never returns.
 pub(super) async fn run_gc(store: Arc<Store>) {
-    let mut collected = (Term::default(), Timestamp::ZERO);
+    let mut pass = Pass::default();
     loop {
         sleep(PAUSE).await;
-        log_failure(round(&store, &mut collected).await);
+        log_failure(round(&store, &mut pass).await);
     }
 }
 
 /// Removes expired raw values. Never returns.
 pub(super) async fn run_expiry(store: Arc<Store>) {
+    let mut rest = KeyRange::all();
     loop {
         sleep(EXPIRY_PAUSE).await;
         if store.standing().leader == Some(store.node()) {
-            log_failure(expire(&store).await);
+            log_failure(expire(&store, &mut rest).await);
         }
     }
 }
@@ -81,27 +90,31 @@ fn log_failure(result: Result<(), Failure>) {
     }
 }
 
-async fn round(store: &Arc<Store>, collected: &mut (Term, Timestamp)) -> Result<(), Failure> {
-    let standing = store.standing();
-    if standing.leader != Some(store.node()) {
+async fn round(store: &Arc<Store>, pass: &mut Pass) -> Result<(), Failure> {
+    if store.standing().leader != Some(store.node()) {
         return Ok(());
     }
     let safe_point = store.safe_points().await?.safe_point();
-    if *collected != (standing.term, safe_point) {
-        // A transaction that started exactly at the safe point may still lock keys. So its locks and rollback records must stay.
-        if let Some(below) = safe_point.previous() {
-            collect(store, below).await?;
-        }
-        *collected = (standing.term, safe_point);
+    if pass.rest.is_none() && pass.safe_point != safe_point {
+        let rest = Some(KeyRange::all());
+        *pass = Pass { safe_point, rest };
     }
-    Ok(())
+    // A transaction that started exactly at the safe point may still lock keys. So its locks and rollback records must stay.
+    match pass.safe_point.previous() {
+        Some(below) if pass.rest.is_some() => collect(store, below, &mut pass.rest).await,
+        _ => Ok(()),
+    }
 }
 
-/// Removes the versions that no transaction can read. No transaction that started at or below `safe_point` may still lock keys.
-async fn collect(store: &Arc<Store>, safe_point: Timestamp) -> Result<(), Failure> {
+/// Removes the versions in `rest` that no transaction can read, and shortens `rest` as it proceeds. No transaction that started at or below
+/// `safe_point` may still lock keys.
+async fn collect(
+    store: &Arc<Store>,
+    safe_point: Timestamp,
+    rest: &mut Option<KeyRange>,
+) -> Result<(), Failure> {
     finish_below(store, safe_point).await?;
-    let mut rest = Some(KeyRange::all());
-    while let Some(range) = rest {
+    while let Some(range) = rest.clone() {
         let epoch = store.standing().region.epoch;
         let found = {
             let view = store.view(epoch).await?;
@@ -114,21 +127,20 @@ async fn collect(store: &Arc<Store>, safe_point: Timestamp) -> Result<(), Failur
                 sleep(BREATH).await;
             }
         }
-        rest = found.rest;
+        *rest = found.rest;
         sleep(BREATH).await;
     }
     Ok(())
 }
 
-/// Removes expired raw values.
-async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
-    let mut range = KeyRange::all();
+/// Removes the expired raw values in `range`. Afterwards, `range` contains the keys that are left after a failure, or else all keys.
+async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure> {
     loop {
         let epoch = store.standing().region.epoch;
         let now_ms = store.leader_now_ms().await?;
         let page = {
             let view = store.view(epoch).await?;
-            run_blocking(|| values::expired(&*view, &range, now_ms, PAGE))?
+            run_blocking(|| values::expired(&*view, range, now_ms, PAGE))?
         };
         for keys in page.keys.chunks(deletions_per_batch(&page.keys)) {
             let keys = keys.to_vec();
@@ -136,10 +148,11 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
                 .change_unlimited(values::Expire { keys, now_ms }, epoch)
                 .await?;
         }
-        match page.last {
-            None => return Ok(()),
-            Some(last) => range.start = Bound::Excluded(last),
-        }
+        let Some(last) = page.last else {
+            *range = KeyRange::all();
+            return Ok(());
+        };
+        range.start = Bound::Excluded(last);
         let pause = Duration::from_secs_f64(page.living_bytes as f64 / EXPIRY_BYTES_PER_SECOND);
         sleep(pause.max(BREATH)).await;
     }
@@ -147,6 +160,8 @@ async fn expire(store: &Arc<Store>) -> Result<(), Failure> {
 
 #[cfg(test)]
 mod tests {
+    use std::sync::atomic::Ordering::Relaxed;
+
     use bytes::Bytes;
     use percolator::{
         Column, Commit, Intent, Lock, LockKind, Mode, Mutation, Write, WriteKind, lock_key,
@@ -191,8 +206,8 @@ mod tests {
         let before = 4 * PAGE + 1;
         let counts = |world: &World| (count(world, &versions), count(world, &values));
         assert_eq!(counts(&world), (before, before));
-        let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected).await.unwrap();
+        let mut pass = Pass::default();
+        round(&world.store, &mut pass).await.unwrap();
         assert_eq!(
             counts(&world),
             (before, before),
@@ -203,7 +218,7 @@ mod tests {
             points.advance(last.previous().unwrap(), 0);
         });
         advance.await.unwrap();
-        round(&world.store, &mut collected).await.unwrap();
+        round(&world.store, &mut pass).await.unwrap();
         // One version of each key is left. The first key has another one, which is newer than the safe point.
         let after = 2 * PAGE + 1;
         assert_eq!(counts(&world), (after, after));
@@ -244,8 +259,8 @@ mod tests {
             .store
             .change_safe_points(move |points| points.advance(safe_point, 0));
         advance.await.unwrap();
-        let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected).await.unwrap();
+        let mut pass = Pass::default();
+        round(&world.store, &mut pass).await.unwrap();
         let columns = MvccReader::new(&*world.node.engine);
         assert_eq!(columns.value(&first, Timestamp::MAX).unwrap(), None);
         assert_eq!(
@@ -274,8 +289,8 @@ mod tests {
             .store
             .change_safe_points(move |points| points.advance(start_ts, 0));
         advance.await.unwrap();
-        let mut collected = (Term::default(), Timestamp::ZERO);
-        round(&world.store, &mut collected).await.unwrap();
+        let mut pass = Pass::default();
+        round(&world.store, &mut pass).await.unwrap();
         let columns = MvccReader::new(&**engine);
         assert!(columns.lock(b"locked").unwrap().is_some());
         assert!(engine.contains(&record).unwrap());
@@ -285,9 +300,13 @@ mod tests {
     async fn collect_all(batch: &Batch) -> World {
         let world = World::new();
         world.node.engine.write(batch).unwrap();
-        collect(&world.store, world.timestamp().await)
-            .await
-            .unwrap();
+        collect(
+            &world.store,
+            world.timestamp().await,
+            &mut Some(KeyRange::all()),
+        )
+        .await
+        .unwrap();
         world
     }
 
@@ -313,14 +332,18 @@ mod tests {
             put(&world, &key).await;
         }
         let write = values::Write {
-            changes: keys.map(|key| (key, Some("v".into()))).collect(),
-            expires_at_ms: Some(1),
+            changes: keys.map(|key| (key, Some("v".into()), Some(1))).collect(),
         };
         world.store.change(write, world.epoch()).await.unwrap();
         let room = &world.node.room_bytes;
-        room.store(512 << 10, std::sync::atomic::Ordering::Relaxed);
-        let collected = collect(&world.store, world.timestamp().await).await;
-        let expired = expire(&world.store).await;
+        room.store(512 << 10, Relaxed);
+        let collected = collect(
+            &world.store,
+            world.timestamp().await,
+            &mut Some(KeyRange::all()),
+        )
+        .await;
+        let expired = expire(&world.store, &mut KeyRange::all()).await;
         assert!(
             collected.is_ok() && expired.is_ok(),
             "{collected:?} {expired:?}"
@@ -395,15 +418,11 @@ mod tests {
     async fn expired_values_are_removed_while_memory_is_short() {
         let world = World::new();
         let write = values::Write {
-            changes: vec![("large".into(), Some(vec![0; 2 << 20].into()))],
-            expires_at_ms: Some(1),
+            changes: vec![("large".into(), Some(vec![0; 2 << 20].into()), Some(1))],
         };
         world.store.change(write, world.epoch()).await.unwrap();
-        world
-            .store
-            .used_bytes
-            .store(256 << 20, std::sync::atomic::Ordering::Relaxed);
-        expire(&world.store).await.unwrap();
+        world.store.used_bytes.store(256 << 20, Relaxed);
+        expire(&world.store, &mut KeyRange::all()).await.unwrap();
         assert_eq!(count(&world, &values::column(&KeyRange::all())), 0);
     }
 
@@ -416,10 +435,10 @@ mod tests {
                     (
                         format!("{name}{i:04}").into(),
                         Some(Bytes::from_static(b"v")),
+                        expires_at_ms,
                     )
                 })
                 .collect(),
-            expires_at_ms,
         };
         for write in [
             write("over", Some(1)),
@@ -430,7 +449,43 @@ mod tests {
         }
         let raw = values::column(&KeyRange::all());
         assert_eq!(count(&world, &raw), 3 * (PAGE + 1));
-        expire(&world.store).await.unwrap();
+        expire(&world.store, &mut KeyRange::all()).await.unwrap();
         assert_eq!(count(&world, &raw), 2 * (PAGE + 1));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_resolves_the_locks_of_a_transaction_together() {
+        let world = World::new();
+        let start_ts = world.timestamp().await;
+        let mut request = prewrite("primary".into(), Intent::Lock, start_ts, Mode::TwoPhases);
+        let others = (0..1000).map(|i| Mutation::new(format!("k{i}"), Intent::Lock));
+        request.mutations.extend(others);
+        world.store.change(request, world.epoch()).await.unwrap();
+        world.node.changes_left.store(10, Relaxed);
+        finish_below(&world.store, start_ts).await.unwrap();
+        assert_eq!(count(&world, &Column::Lock.range(&KeyRange::all())), 0);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_reaches_the_last_key_although_each_round_fails() {
+        let world = World::new();
+        let mut pass = Pass::default();
+        let add_garbage = |key: &str, ts| {
+            let record = Write::rollback(ts, true).encode();
+            let engine = &world.node.engine;
+            engine.put(&write_key(key.as_bytes(), ts), &record).unwrap();
+        };
+        add_garbage("last", Timestamp(1));
+        for _ in 0..3 {
+            world.node.changes_left.store(u64::MAX, Relaxed);
+            let ts = world.timestamp().await;
+            (0..2 * PAGE).for_each(|i| add_garbage(&format!("busy {i}"), ts));
+            let advance = move |points: &mut percolator::SafePoints| points.advance(ts.next(), 0);
+            world.store.change_safe_points(advance).await.unwrap();
+            world.node.changes_left.store(1, Relaxed);
+            let _ = round(&world.store, &mut pass).await;
+        }
+        let last = write_key(b"last", Timestamp(1));
+        assert!(!world.node.engine.contains(&last).unwrap());
     }
 }

@@ -12,22 +12,22 @@ use std::ops::Bound;
 use bytes::{BufMut, Bytes, BytesMut};
 use commands::keyspace::{Value, encode};
 use percolator::{Decided, MvccReader};
+use replica::RAW_COLUMN;
 use storage::{Batch, Direction, KeyRange, Reader};
 
-const COLUMN: u8 = b'k';
 /// Size of unexpired values after which a page of the search for expired values ends, in bytes.
 const PAGE_BYTES: usize = 1 << 20;
 
 fn engine_key(key: &[u8]) -> Bytes {
     let mut out = BytesMut::with_capacity(1 + key.len());
-    out.put_u8(COLUMN);
+    out.put_u8(RAW_COLUMN);
     out.put_slice(key);
     out.freeze()
 }
 
 /// Returns the range of engine keys that stores a range of raw keys.
 pub(super) fn column(range: &KeyRange) -> KeyRange {
-    let all = KeyRange::prefix(&[COLUMN]);
+    let all = KeyRange::prefix(&[RAW_COLUMN]);
     let bound = |bound: &Bound<Bytes>, end| match bound {
         Bound::Included(key) => Bound::Included(engine_key(key)),
         Bound::Excluded(key) => Bound::Excluded(engine_key(key)),
@@ -65,11 +65,11 @@ pub(super) fn value_of(
     }
 }
 
-/// A request that writes raw keys. The value `None` deletes a key.
+/// A request that writes raw keys.
 #[derive(Clone)]
 pub(super) struct Write {
-    pub(super) changes: Vec<(Bytes, Option<Bytes>)>,
-    pub(super) expires_at_ms: Option<u64>,
+    /// Key, value and expiry time in milliseconds. The value `None` deletes a key.
+    pub(super) changes: Vec<(Bytes, Option<Bytes>, Option<u64>)>,
 }
 
 impl percolator::Request for Write {
@@ -78,9 +78,9 @@ impl percolator::Request for Write {
 
     fn decide(&self, _: MvccReader<'_>) -> percolator::Result<Decided<()>> {
         let mut changes = Batch::new();
-        for (key, value) in &self.changes {
+        for (key, value, expires_at_ms) in &self.changes {
             match value {
-                Some(value) => changes.put(engine_key(key), encode(value, self.expires_at_ms)),
+                Some(value) => changes.put(engine_key(key), encode(value, *expires_at_ms)),
                 None => changes.delete(engine_key(key)),
             };
         }
@@ -89,7 +89,7 @@ impl percolator::Request for Write {
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         // These latches cannot collide with those of transactions, whose keys begin with another byte.
-        self.changes.iter().map(|(key, _)| key.clone()).collect()
+        self.changes.iter().map(|(key, ..)| key.clone()).collect()
     }
 }
 
@@ -218,8 +218,7 @@ mod tests {
 
     fn put(engine: &MemoryEngine, key: &'static str, expires_at_ms: Option<u64>) {
         let write = Write {
-            changes: vec![(key.into(), Some("v".into()))],
-            expires_at_ms,
+            changes: vec![(key.into(), Some("v".into()), expires_at_ms)],
         };
         carry_out(engine, &write);
     }

@@ -1,24 +1,31 @@
 //! Functions that complete a request after its client has disconnected, that keep long reads from blocking other tasks, and that
 //! limit the memory of requests.
 
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
-use super::store::Failure;
+use super::store::{Failure, Store};
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
+/// Maximum time for which a request may read on an async thread.
+const GLANCE_TIME: Duration = Duration::from_millis(5);
+/// Maximum time for which a request may read. Reading continues after the client has disconnected.
+const MAX_TIME: Duration = Duration::from_secs(10);
 /// For the limit [`GLANCE`], a value counts as `1 + length / RECORD_BYTES` records.
 const RECORD_BYTES: usize = 64 << 10;
 /// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;
+/// Requests of at most this size may together use twice [`MAX_BYTES`], so that large requests do not hold them up.
+const MEDIUM_BYTES: usize = 1 << 20;
 /// A request may always use this number of bytes, no matter how much the other requests use.
-const MIN_BYTES: usize = 1 << 20;
+const MIN_BYTES: usize = 16 << 10;
 /// Each record counts as at least this number of bytes, so that the limit on bytes also limits the time of a request.
 const MIN_RECORD_BYTES: usize = 32;
 /// Only the part of a key beyond this length counts towards the read limit. So a scan can skip millions of deleted keys of an ordinary
@@ -44,20 +51,29 @@ pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     }
 }
 
-/// Runs `work` on this thread with a limit of 256 records. If it needs more, starts it again with [`run_blocking`], so that a long scan
-/// does not hold up other tasks. The number of records is not known in advance: a scan for ten pairs may pass thousands of deleted ones.
+/// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it again with [`run_blocking`], so that a long
+/// scan does not hold up other tasks. The number of records is not known in advance: a scan for ten pairs may pass thousands of deleted ones.
 pub(super) fn look<T, E>(
     view: &dyn Reader,
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Result<T, E> {
-    let records = AtomicUsize::new(0);
+    glance(view, GLANCE_TIME, &work).unwrap_or_else(|| run_blocking(|| work(view)))
+}
+
+/// Runs `work`. Stops it and returns `None` if it reads more than [`GLANCE`] records, or for longer than `max_time`.
+fn glance<T, E>(
+    view: &dyn Reader,
+    max_time: Duration,
+    work: impl Fn(&dyn Reader) -> Result<T, E>,
+) -> Option<Result<T, E>> {
+    let (records, deadline) = (AtomicUsize::new(0), &Deadline::after(max_time));
     let may_read = |bytes| add(&records, 1 + bytes / RECORD_BYTES) <= GLANCE;
-    let done = work(&LimitedReader { view, may_read });
-    if records.into_inner() <= GLANCE {
-        return done;
-    }
-    drop(done);
-    run_blocking(|| work(view))
+    let done = work(&LimitedReader {
+        view,
+        may_read,
+        deadline,
+    });
+    (records.into_inner() <= GLANCE && !deadline.was_missed()).then_some(done)
 }
 
 /// One request's share of the memory budget of all requests. Dropping it releases the share.
@@ -75,7 +91,9 @@ impl Memory {
         let (own, all) = (add(&self.own_bytes, bytes), add(&self.all_bytes, bytes));
         if own > MAX_BYTES {
             Err(Failure::ReplyTooLong)
-        } else if own > MIN_BYTES && all > MAX_BYTES {
+        } else if (own > MEDIUM_BYTES && all > MAX_BYTES)
+            || (own > MIN_BYTES && all > 2 * MAX_BYTES)
+        {
             Err(Failure::Busy)
         } else {
             Ok(())
@@ -90,31 +108,49 @@ impl Drop for Memory {
     }
 }
 
-/// Runs `work` as [`look`] does, and limits the bytes that it reads. `all_bytes` counts the memory of all running requests.
+/// Runs `work` as [`look`] does, and limits the bytes that it reads, its time, and the number of long reads.
 ///
 /// # Errors
-/// Errors of [`Memory::add`] and of `work`.
-pub(super) fn look_limited<T>(
-    view: &dyn Reader,
-    all_bytes: &Arc<AtomicUsize>,
+/// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after [`MAX_TIME`].
+pub(super) async fn look_limited<T>(
+    store: &Store,
+    view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, Failure>,
 ) -> Result<(T, Memory), Failure> {
-    look(view, |view| {
-        let memory = Memory {
-            all_bytes: Arc::clone(all_bytes),
-            own_bytes: AtomicUsize::new(0),
-        };
-        let refusal = OnceLock::new();
-        let may_read = |bytes: usize| {
-            let added = memory.add(bytes.max(MIN_RECORD_BYTES));
-            added.map_err(|why| refusal.get_or_init(|| why)).is_ok()
-        };
-        let done = work(&LimitedReader { view, may_read });
-        refusal
-            .into_inner()
-            .map_or(done, Err)
-            .map(|done| (done, memory))
-    })
+    let work = |view: &dyn Reader| limited(view, &store.used_bytes, MAX_TIME, &work);
+    if let Some(done) = glance(view, GLANCE_TIME, work) {
+        return done;
+    }
+    let _permit = store.long_reads.acquire().await;
+    run_blocking(|| work(view))
+}
+
+/// Runs `work`, and stops it if it reads too much or for longer than `max_time`. `all_bytes` counts the memory of all running requests.
+fn limited<T>(
+    view: &dyn Reader,
+    all_bytes: &Arc<AtomicUsize>,
+    max_time: Duration,
+    work: impl Fn(&dyn Reader) -> Result<T, Failure>,
+) -> Result<(T, Memory), Failure> {
+    let memory = Memory {
+        all_bytes: Arc::clone(all_bytes),
+        own_bytes: AtomicUsize::new(0),
+    };
+    let (refusal, deadline) = (OnceLock::new(), &Deadline::after(max_time));
+    let may_read = |bytes: usize| {
+        let added = memory.add(bytes.max(MIN_RECORD_BYTES));
+        added.map_err(|why| refusal.get_or_init(|| why)).is_ok()
+    };
+    let done = work(&LimitedReader {
+        view,
+        may_read,
+        deadline,
+    });
+    match refusal.into_inner() {
+        Some(why) => Err(why),
+        None if deadline.was_missed() => Err(Failure::ReplyTooLong),
+        None => Ok((done?, memory)),
+    }
 }
 
 /// Adds `more` to a counter, and returns the sum.
@@ -122,25 +158,77 @@ fn add(counter: &AtomicUsize, more: usize) -> usize {
     counter.fetch_add(more, Ordering::Relaxed) + more
 }
 
-/// A reader that calls `may_read` with the length of each value and of each long key, and fails if the result is false.
+/// The time at which reading must stop.
+struct Deadline {
+    at: Instant,
+    was_missed: AtomicBool,
+}
+
+impl Deadline {
+    fn after(time: Duration) -> Self {
+        Self {
+            at: Instant::now() + time,
+            was_missed: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns true if there is time for another read.
+    fn allows(&self) -> bool {
+        let is_missed = Instant::now() >= self.at;
+        self.was_missed.store(is_missed, Ordering::Relaxed);
+        !is_missed
+    }
+
+    /// Returns true if a read was refused.
+    fn was_missed(&self) -> bool {
+        self.was_missed.load(Ordering::Relaxed)
+    }
+}
+
+/// A reader that calls `may_read` with the length of each value and of each long key. It fails if the result is false, or after the deadline.
 struct LimitedReader<'a, F> {
     view: &'a dyn Reader,
     may_read: F,
+    deadline: &'a Deadline,
 }
+
+impl<F: Fn(usize) -> bool + Sync> LimitedReader<'_, F> {
+    /// Applies the limits to the records of a scan. `bytes` returns the size of a record.
+    fn limit<'s, T: Send + 's>(
+        &'s self,
+        records: Records<'s, T>,
+        bytes: fn(&T) -> usize,
+    ) -> Records<'s, T> {
+        let (may_read, deadline) = (&self.may_read, self.deadline);
+        // A scan that finds nothing takes time too: it may skip many deleted keys.
+        if !deadline.allows() {
+            return Box::new(std::iter::once(Err(too_much())));
+        }
+        let check = move |record| allowed(may_read(bytes(&record)) && deadline.allows(), record);
+        Box::new(records.map(move |record| record.and_then(check)))
+    }
+}
+
+type Records<'a, T> = Box<dyn Iterator<Item = storage::Result<T>> + Send + 'a>;
 
 /// Returns `record` if `is_allowed` is true, and an error otherwise.
 fn allowed<T>(is_allowed: bool, record: T) -> storage::Result<T> {
-    // No client sees this error: the function that has set the limit replaces it.
-    is_allowed.then_some(record).ok_or_else(|| Error::Backend {
+    is_allowed.then_some(record).ok_or_else(too_much)
+}
+
+/// Returns the error of a refused read. No client sees it: the function that has set the limit replaces it.
+fn too_much() -> Error {
+    Error::Backend {
         engine: EngineKind::Kvs,
         message: "the request reads too much".into(),
-    })
+    }
 }
 
 impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
         let value = self.view.get(key)?;
-        allowed((self.may_read)(value.as_ref().map_or(0, Bytes::len)), value)
+        let bytes = value.as_ref().map_or(0, Bytes::len);
+        allowed((self.may_read)(bytes) && self.deadline.allows(), value)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
@@ -148,19 +236,15 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        let (entries, may_read) = (self.view.scan(range, direction), &self.may_read);
-        let bytes =
-            |(key, value): &(Bytes, Bytes)| key.len().saturating_sub(SHORT_KEY_BYTES) + value.len();
-        Box::new(
-            entries
-                .map(move |entry| entry.and_then(|entry| allowed(may_read(bytes(&entry)), entry))),
-        )
+        self.limit(self.view.scan(range, direction), |(key, value)| {
+            key.len().saturating_sub(SHORT_KEY_BYTES) + value.len()
+        })
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let (keys, may_read) = (self.view.scan_keys(range, direction), &self.may_read);
-        let bytes = |key: &Bytes| key.len().saturating_sub(SHORT_KEY_BYTES);
-        Box::new(keys.map(move |key| key.and_then(|key| allowed(may_read(bytes(&key)), key))))
+        self.limit(self.view.scan_keys(range, direction), |key| {
+            key.len().saturating_sub(SHORT_KEY_BYTES)
+        })
     }
 
     fn approximate_size(&self, range: &KeyRange) -> storage::Result<u64> {
@@ -170,9 +254,7 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
 
 #[cfg(test)]
 mod tests {
-    use std::cell::Cell;
     use std::sync::mpsc;
-    use std::time::Duration;
 
     use storage::{Batch, Engine, MemoryEngine};
     use tokio::runtime::Builder;
@@ -200,21 +282,34 @@ mod tests {
             batch.put(key.to_be_bytes().to_vec(), b"v".to_vec());
         }
         engine.write(&batch).unwrap();
-        let runtime = Builder::new_current_thread().build().unwrap();
         let count = |most: usize| {
-            let times = Cell::new(0);
-            let counted = look(&engine, |view| {
-                times.set(times.get() + 1);
+            move |view: &dyn Reader| {
                 let entries = view.scan(&KeyRange::all(), Direction::Forward);
                 let keys = entries.take(most).collect::<storage::Result<Vec<_>>>()?;
                 Ok::<_, Error>(keys.len())
-            });
-            (counted.unwrap(), times.get())
+            }
         };
-        runtime.block_on(async {
-            assert_eq!(count(GLANCE), (GLANCE, 1));
-            assert_eq!(count(GLANCE + 1), (GLANCE + 1, 2));
-            assert_eq!(count(usize::MAX), (1000, 2));
-        });
+        let short = glance(&engine, test_support::DEADLINE, count(GLANCE));
+        assert_eq!(short.unwrap().unwrap(), GLANCE);
+        assert!(glance(&engine, test_support::DEADLINE, count(GLANCE + 1)).is_none());
+        let runtime = Builder::new_current_thread().build().unwrap();
+        let all = runtime.block_on(async { look(&engine, count(usize::MAX)) });
+        assert_eq!(all.unwrap(), 1000);
+    }
+
+    #[test]
+    fn scans_that_find_nothing_stop_at_the_time_limit() {
+        let (engine, max_time) = (MemoryEngine::new(), Duration::from_millis(1));
+        let scans = |view: &dyn Reader| {
+            let start = Instant::now();
+            while start.elapsed() < test_support::DEADLINE {
+                let mut entries = view.scan(&KeyRange::all(), Direction::Forward);
+                entries.next().transpose()?;
+            }
+            Ok::<_, Failure>(())
+        };
+        assert!(glance(&engine, max_time, scans).is_none());
+        let stopped = limited(&engine, &Arc::default(), max_time, scans);
+        assert!(matches!(stopped, Err(Failure::ReplyTooLong)));
     }
 }

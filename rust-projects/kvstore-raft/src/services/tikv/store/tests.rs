@@ -355,3 +355,53 @@ async fn secondary_of_a_committed_primary_is_not_rolled_back() {
         ));
     }
 }
+
+#[tokio::test]
+async fn refusal_counts_towards_the_memory_limit() {
+    let world = World::new();
+    let (store, epoch) = (&world.store, world.epoch());
+    world.prewrite(world.timestamp().await).await.unwrap();
+    let second = prewrite(world.timestamp().await, Mode::TwoPhases);
+    let (_held, _, decided) = store.decide(second, epoch, Reads::Limited).await.unwrap();
+    assert!(matches!(decided, Err(Failure::Refused(Refusal::Locked(_)))));
+    assert_ne!(store.used_bytes.load(Ordering::Relaxed), 0);
+}
+
+#[tokio::test]
+async fn many_requests_of_medium_size_have_a_common_memory_limit() {
+    let world = World::new();
+    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    let value = Intent::Put(vec![0; 512 << 10].into());
+    let put = fake::prewrite(key(), value, start, Mode::TwoPhases);
+    store.used_bytes.store(512 << 20, Ordering::Relaxed);
+    assert!(matches!(store.change(put, epoch).await, Err(Failure::Busy)));
+    world.prewrite(start).await.unwrap();
+}
+
+#[tokio::test]
+async fn read_does_not_miss_a_commit_whose_outcome_is_unknown() {
+    let world = World::new();
+    let start = world.timestamp().await;
+    let max_read_ts = Timestamp::ZERO;
+    let request = prewrite(start, Mode::OnePhase { max_read_ts });
+    let (store, epoch) = (&world.store, world.epoch());
+    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let later = world.timestamp().await;
+    world.node.leads.store(false, Ordering::Relaxed);
+    let commit = store.finish(held, term, epoch, decided);
+    let (read, committed) = tokio::join!(biased; world.get(later), commit);
+    assert!(matches!(committed, Err(Failure::Unknown)));
+    assert!(read.is_err(), "{read:?}");
+}
+
+#[tokio::test]
+async fn long_read_waits_while_too_many_others_run() {
+    let world = World::new();
+    let (store, ts) = (&world.store, world.timestamp().await);
+    let all = store.long_reads.acquire_many(MAX_LONG_READS as u32).await;
+    let (keys, at) = (vec![key(); 1000], ReadAt::new(ts));
+    let mut long = std::pin::pin!(store.read_at(BatchGet { keys, at }, ts, world.epoch()));
+    assert!(poll_fn(|context| Poll::Ready(long.as_mut().poll(context).is_pending())).await);
+    drop(all);
+    assert!(long.await.unwrap().is_empty());
+}

@@ -277,3 +277,125 @@ async fn garbage_collection_does_not_wait_for_resolving_clients() {
     let finished = tokio::time::timeout(test_support::DEADLINE, finish).await;
     finished.unwrap().unwrap();
 }
+
+/// Returns the request for the status of the transaction whose primary key is `d`.
+fn status(lock_ts: u64) -> pb::CheckTxnStatusRequest {
+    pb::CheckTxnStatusRequest {
+        context: context(1),
+        primary_key: key('x', "d"),
+        lock_ts,
+        ..Default::default()
+    }
+}
+
+#[tokio::test]
+async fn no_request_gives_a_lock_an_endless_lifetime() {
+    let world = world().await;
+    let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
+    let start_version = request.start_version;
+    let assert_limited = async || {
+        let found = resolving::check_status(store, status(start_version)).await;
+        let ttl_ms = found.unwrap().lock_ttl;
+        assert!((120_000..3_600_000).contains(&ttl_ms), "{ttl_ms}");
+    };
+    let lock = pb::PessimisticLockRequest {
+        context: context(1),
+        mutations: mutation(&key('x', "d")),
+        primary_lock: key('x', "d"),
+        start_version,
+        for_update_ts: start_version,
+        lock_ttl: u64::MAX,
+        ..Default::default()
+    };
+    transactional::lock(store, lock).await.unwrap();
+    assert_limited().await;
+    request.lock_ttl = u64::MAX;
+    transactional::prewrite(store, request).await.unwrap();
+    assert_limited().await;
+    let heartbeat = pb::TxnHeartBeatRequest {
+        context: context(1),
+        primary_lock: key('x', "d"),
+        start_version,
+        advise_lock_ttl: u64::MAX,
+        ..Default::default()
+    };
+    transactional::heartbeat(store, heartbeat).await.unwrap();
+    assert_limited().await;
+}
+
+#[tokio::test]
+async fn old_transaction_can_extend_its_lock() {
+    const DAY_MS: u64 = 86_400_000;
+    let world = world().await;
+    let mut request = prewrite(&world, vec![]).await;
+    request.start_version -= DAY_MS << 18;
+    request.lock_ttl = DAY_MS + 20_000;
+    let (store, check) = (&world.store, status(request.start_version));
+    transactional::prewrite(store, request).await.unwrap();
+    let found = resolving::check_status(store, check).await.unwrap();
+    assert_eq!(found.lock_ttl, DAY_MS + 20_000);
+}
+
+#[tokio::test]
+async fn commit_in_the_future_rolls_back_only_a_two_phase_commit() {
+    for use_async_commit in [false, true] {
+        let world = world().await;
+        let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
+        request.use_async_commit = use_async_commit;
+        let start_version = request.start_version;
+        transactional::prewrite(store, request).await.unwrap();
+        let commit = pb::CommitRequest {
+            context: context(1),
+            keys: vec![key('x', "d")],
+            start_version,
+            commit_version: start_version + (3_600_000 << 18),
+        };
+        transactional::commit(store, commit).await.unwrap_err();
+        let found = resolving::check_status(store, status(start_version)).await;
+        assert_eq!(found.unwrap().lock_info.is_some(), use_async_commit);
+    }
+}
+
+#[tokio::test]
+async fn client_cannot_force_the_rollback_of_a_complete_async_commit() {
+    let world = world().await;
+    let (store, mut request) = (&world.store, prewrite(&world, vec![key('x', "d2")]).await);
+    request.mutations.extend(mutation(&key('x', "d2")));
+    let check = pb::CheckTxnStatusRequest {
+        current_ts: u64::MAX,
+        force_sync_commit: true,
+        ..status(request.start_version)
+    };
+    let prewritten = transactional::prewrite(store, request).await.unwrap();
+    let found = resolving::check_status(store, check).await.unwrap();
+    assert_eq!(found.commit_version, prewritten.min_commit_ts);
+}
+
+#[tokio::test]
+async fn pairs_with_different_ttls_are_written_in_one_entry() {
+    let world = world().await;
+    world.set_region(region('r', 1));
+    let keys = ["c", "d"].map(|name| key('r', name));
+    let pair = |key| pb::KvPair {
+        key,
+        ..Default::default()
+    };
+    let put = pb::RawBatchPutRequest {
+        context: context(1),
+        pairs: keys.clone().map(pair).into(),
+        ttls: vec![0, 3600],
+        ..Default::default()
+    };
+    // The first change of a term also writes the timestamp window.
+    world.node.changes_left.store(2, Relaxed);
+    raw::batch_put(&world.store, put).await.unwrap();
+    for (key, has_ttl) in keys.into_iter().zip([false, true]) {
+        let request = pb::RawGetKeyTtlRequest {
+            context: context(1),
+            key,
+            ..Default::default()
+        };
+        let found = raw::ttl(&world.store, request).await.unwrap();
+        assert_eq!((found.not_found, found.ttl > 0), (false, has_ttl));
+    }
+}
