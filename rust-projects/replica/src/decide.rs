@@ -31,6 +31,8 @@ const MAX_REPLIES_BYTES: usize = 64 << 20;
 const RECORD_BYTES: usize = 256;
 /// Length up to which a pattern of KEYS or SCAN does not count towards the limit on reads. Each further byte counts like a record.
 const FREE_PATTERN_BYTES: usize = 64;
+/// Number of scanning commands that use up the limit on reads, even if they find nothing. The engine may skip many deleted keys for each of them.
+const MAX_SCANS: usize = 2048;
 
 /// The limits on one request, in bytes. A command that exceeds a limit is refused. The limits on writing commands must be equal on all servers.
 #[derive(Clone, Copy, Debug)]
@@ -398,7 +400,7 @@ impl Budget {
         let longest = arguments.iter().map(Bytes::len).max().unwrap_or(0);
         let for_pattern = RECORD_BYTES * longest.saturating_sub(FREE_PATTERN_BYTES);
         self.read_bytes.fetch_add(
-            bytes_per_change * unwritten + for_pattern,
+            self.max_bytes / MAX_SCANS + bytes_per_change * unwritten + for_pattern,
             Ordering::Relaxed,
         );
     }

@@ -221,6 +221,12 @@ fn deleted_keys_that_a_scan_skips_count_as_read() {
 }
 
 #[test]
+fn number_of_scans_in_a_request_is_limited() {
+    let replies = apply(&mut upgraded(), &[entry(1, 1, &["RANDOMKEY"; 3000])]);
+    assert!(!is_refused(&replies[2000]) && is_refused(&replies[2999]));
+}
+
+#[test]
 fn replies_do_not_count_as_read_at_version_0_1() {
     let entries = [entry(1, 1, &[&format!("ECHO {}", "x".repeat(1000))])];
     let (_, effects) = machine().apply(&entries, SERVER, BOOT, 1).unwrap();
