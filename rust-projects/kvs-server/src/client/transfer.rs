@@ -231,6 +231,12 @@ pub(super) fn export(
         export_to(server, pattern, out)?;
         return out.flush().map_err(Failure::Output);
     }
+    if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
+        return Err(Failure::Other(format!(
+            "{} is not a regular file: pass another file, or `-` for standard output",
+            path.display()
+        )));
+    }
     let write_error = |error: io::Error| file_error("write", path, &error);
     // Write to a temporary file first: an existing file stays until the new one is complete and on disk.
     let mut name = path.as_os_str().to_owned();

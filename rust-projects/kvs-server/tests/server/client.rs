@@ -124,6 +124,17 @@ fn failed_export_does_not_overwrite_the_existing_file() {
     assert_eq!(fs::read_to_string(&file).unwrap(), "older");
 }
 
+/// As root, `export /dev/stdout` would replace this link.
+#[test]
+fn export_replaces_only_a_regular_file() {
+    let (server, dir) = Server::in_memory(&[]);
+    let link = dir.path().join("stdout");
+    std::os::unix::fs::symlink("/proc/self/fd/1", &link).unwrap();
+    let export = client(&server, &["export", link.to_str().unwrap()]);
+    assert!(stderr(&export).contains("is not a regular file"));
+    assert!(link.is_symlink());
+}
+
 #[test]
 fn scan_prints_keys_or_pairs_up_to_a_limit() {
     let (server, _dir) = Server::in_memory(&[]);
