@@ -90,9 +90,10 @@ impl Batch {
         self.ops.truncate(len);
     }
 
-    /// Removes all changes from the batch, and keeps the allocated memory for new ones.
+    /// Removes all changes from the batch, and keeps the allocated memory for up to 4096 new ones.
     pub fn clear(&mut self) {
         self.ops.clear();
+        self.ops.shrink_to(4096);
     }
 }
 
@@ -136,5 +137,19 @@ impl IntoIterator for Batch {
 impl Extend<Op> for Batch {
     fn extend<I: IntoIterator<Item = Op>>(&mut self, ops: I) {
         self.ops.extend(ops);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn clear_frees_the_memory_of_a_large_batch() {
+        let mut batch: Batch = vec![Op::Delete { key: Bytes::new() }; 100_000]
+            .into_iter()
+            .collect();
+        batch.clear();
+        assert!(batch.ops.capacity() < 10_000);
     }
 }
