@@ -58,6 +58,8 @@ pub(crate) struct Progress {
     pub(crate) heard: Time,
     /// The time of the follower's last accepted keep-alive.
     pub(crate) kept_alive: Time,
+    /// The time of the last call of [`Progress::resume`].
+    pub(crate) resumed: Time,
     /// Set while the caller keeps compacted entries for the follower.
     pub(crate) kept: Option<Kept>,
 }
@@ -73,6 +75,7 @@ impl Progress {
             round: 0,
             heard: now,
             kept_alive: now,
+            resumed: now,
             kept: None,
         }
     }

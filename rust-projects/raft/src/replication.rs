@@ -183,9 +183,12 @@ impl Core {
         progress.heard = self.now;
         // Call `resume` at most once per heartbeat interval, because each call allows one more message with entries. Heartbeats for reads and commits
         // are often more frequent: with a call for each of them, a follower with a slow disk would get too many messages.
-        let resumes = progress.round < timed_round && round >= timed_round;
+        let answers_latest = progress.round < timed_round && round >= timed_round;
+        // The answers of a distant follower always arrive after the next heartbeat was sent.
+        let is_overdue = self.now > progress.resumed + self.config.election_timeout;
         progress.round = progress.round.max(round);
-        if resumes {
+        if answers_latest || is_overdue {
+            progress.resumed = self.now;
             progress.resume(&self.config.flow);
             if progress.matched < last {
                 self.replicate_to(from, true);
