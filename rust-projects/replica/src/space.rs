@@ -27,6 +27,8 @@ const ROOM_DIVISOR: u64 = 8;
 const AMPLE_ROOM: u64 = 1 << 30;
 /// Approximate number of bytes that the log and the engine add to each argument or change.
 const OVERHEAD_BYTES: usize = 32;
+/// Maximum number of bytes that the engine alone adds to a change.
+const ENGINE_OVERHEAD_BYTES: u64 = 15;
 /// Time for which the room that another server has reported is valid.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 /// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
@@ -302,11 +304,29 @@ impl Replica {
             _ => {}
         }
         let bytes = batch_bytes(&batch);
-        let fits = bytes == 0 || self.admit(bytes, |_| Purpose::Deletion).is_ok();
+        let fits = bytes == 0
+            || match self.admit(bytes, |_| Purpose::Deletion) {
+                Err(Refused::DiskFull) => self.admit_large_deletion(&batch),
+                admitted => admitted.is_ok(),
+            };
         if fits {
             self.disks.extra += bytes as u64;
         }
         Ok(fits)
+    }
+
+    /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be removed in steps. They are not in the log, so they
+    /// may use the whole reserve for deletions.
+    fn admit_large_deletion(&mut self, batch: &Batch) -> bool {
+        let sizes = batch.ops().iter().map(op_bytes);
+        let bytes: u64 = sizes.map(|len| len as u64 + ENGINE_OVERHEAD_BYTES).sum();
+        let reserved = self.disks.own.map_or(0, |own| own.reserved_for_deletions);
+        let fits = self.disks.apply_again.is_none()
+            && 2 * self.disks.spent + bytes <= self.cluster_room().saturating_add(reserved);
+        if fits {
+            self.disks.spent += bytes;
+        }
+        fits
     }
 
     /// Returns true if this server has no space to apply its log, and `request` deletes whole databases.

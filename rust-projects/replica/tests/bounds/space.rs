@@ -371,3 +371,20 @@ fn raw_value_cannot_grow_on_a_full_disk() {
     measure(&mut cluster, &[1, 2, 3], 0);
     assert_eq!(Some(put(&mut cluster, "longer")), FULL);
 }
+
+#[test]
+fn value_with_many_chunks_expires_on_a_full_disk() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    // The deletions of this value take more than half of the reserve for deletions.
+    for page in 8..50 {
+        cluster.write(1, &format!("SETRANGE large {} x", page * 8192));
+    }
+    cluster.write(1, "PEXPIRE large 1000");
+    cluster.write(1, "SET small v PX 1001");
+    for _ in 0..20 {
+        measure(&mut cluster, &[1], 0);
+    }
+    let read = cluster.read(1, "GET small");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Null)));
+}
