@@ -102,6 +102,8 @@ pub(crate) struct Effects {
     pub(crate) refused: Vec<u64>,
     /// For each entry with [`Body::Changes`]: its id, and whether the changes were applied.
     pub(crate) decided: Vec<(LogId, bool)>,
+    /// True if the last [`Body::Advance`] could not remove all expired keys.
+    pub(crate) has_more_expired: bool,
     /// Number of bytes that the commands of all requests read.
     read_bytes: usize,
 }
@@ -260,7 +262,8 @@ impl Machine {
         Ok(keyspace::next_expiry(self.engine.latest(), self.own.time)?)
     }
 
-    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] would not remove all of them.
+    /// Returns true if so many keys are expired at the time `now` that one [`Body::Advance`] would not remove all of them. This is as much work
+    /// as the removal, because the number of chunks of each value counts.
     pub(crate) fn has_many_expired(&self, now: StoreTime) -> Result<bool, MachineError> {
         self.expire(self.engine.latest(), now, &mut Batch::new())
     }
@@ -386,7 +389,7 @@ impl Machine {
         match record.body {
             Body::Advance => {
                 self.own.backlog = 0;
-                self.expire(reader, self.own.time, batch)?;
+                effects.has_more_expired = self.expire(reader, self.own.time, batch)?;
             }
             Body::Check { at, noted } => {
                 let index = entry.id.index;

@@ -381,6 +381,10 @@ impl Replica {
         };
         self.upkeep.applied(&self.to_apply[..applied]);
         self.to_apply.drain(..applied);
+        if effects.has_more_expired {
+            // Continue at once. Otherwise keys could expire faster than they are removed.
+            self.upkeep.expire_at(self.now.time);
+        }
         for (id, were_applied) in effects.decided {
             self.decided_applied(id, were_applied);
         }

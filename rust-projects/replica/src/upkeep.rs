@@ -118,12 +118,7 @@ impl Replica {
         };
         let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
         if now.has_passed(next) || now.steady_ms >= save_ms {
-            let before = self.upkeep.proposed;
             self.propose_upkeep(Body::Advance)?;
-            // If many keys have expired, repeat this at once. Otherwise keys could expire faster than they are removed.
-            if self.upkeep.proposed > before && self.machine.has_many_expired(now)? {
-                self.upkeep.expire_at(self.now.time);
-            }
         }
         Ok(())
     }
