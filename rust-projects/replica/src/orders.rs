@@ -225,7 +225,7 @@ impl Replica {
         let matched = self.core.matched().find(|(peer, _)| *peer == node);
         let matched = matched.map_or(0, |(_, matched)| matched);
         let behind = self.lag(matched);
-        if matched == 0 || behind > MAX_PROMOTION_LAG {
+        if matched == 0 || behind > MAX_PROMOTION_LAG || matched < self.core.compacted().index {
             return Err(MembershipError::Behind { node, behind });
         }
         voters.insert(node);

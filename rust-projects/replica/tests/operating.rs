@@ -249,6 +249,42 @@ fn follower_needs_one_snapshot_despite_many_writes() {
 }
 
 #[test]
+fn distant_follower_catches_up_after_lost_messages() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    // A round trip takes longer than the time between two heartbeats.
+    cluster.latency = std::time::Duration::from_millis(40);
+    cluster.cut_off.insert(follower);
+    cluster.set("lost");
+    cluster.cut_off.clear();
+    cluster.pass(3000);
+    let applied = |node| cluster.servers[&node].machine().applied();
+    assert_eq!(applied(follower), applied(leader));
+}
+
+#[test]
+fn learner_that_lacks_compacted_entries_is_not_promoted() {
+    let mut cluster = founded_by(3);
+    cluster.order(Order::Add(4, member(4)));
+    start(&mut cluster, 4);
+    cluster.pass(1000);
+    cluster.cut_off.insert(4);
+    for _ in 0..20 {
+        cluster.set("again");
+    }
+    cluster.slow = Some(Vec::new());
+    cluster.cut_off.clear();
+    let answer = cluster.order(Order::Promote(4));
+    assert!(
+        matches!(
+            answer,
+            Answer::MembershipError(MembershipError::Behind { .. })
+        ),
+        "{answer:?}"
+    );
+}
+
+#[test]
 fn entries_for_a_follower_do_not_fill_the_disk() {
     let mut cluster = third_needs_a_snapshot();
     for _ in 0..100 {
