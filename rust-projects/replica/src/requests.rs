@@ -5,7 +5,6 @@
 //! request applies it like all others and computes the reply itself, so replies are not sent between servers. The module `scripts` describes the exception.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use raft::{Entry, Input, NodeId, Refused, Term, Time};
 
@@ -15,15 +14,10 @@ use crate::record::{Body, Record, Request, RequestId};
 use crate::replica::{MAX_BOOT, Replica};
 use crate::sessions::WINDOW;
 
-/// For each of these amounts of bytes in unanswered requests, a follower waits [`crate::Settings::retry`] longer before it repeats a request.
-const RETRY_BYTES: usize = 256 << 10;
-
 #[derive(Debug)]
 struct Pending {
     client: Client,
     request: Request,
-    /// Size of the request's arguments in bytes.
-    bytes: usize,
     /// Numbers of this request's attempts that have an unknown outcome. Each of these attempts may be in the log now or later.
     open: BTreeSet<u64>,
     /// Term and leader of the last attempt; `None` before the first attempt, and after a refused attempt.
@@ -157,7 +151,6 @@ impl Replica {
             self.requests.last_sequence = next;
             let pending = Pending {
                 client,
-                bytes: request.iter().flatten().map(bytes::Bytes::len).sum(),
                 request,
                 open: BTreeSet::new(),
                 given: None,
@@ -190,7 +183,7 @@ impl Replica {
             return Ok(());
         };
         let term = self.core.hard_state().term;
-        let (mut records, retry) = (Vec::new(), self.retry_time());
+        let mut records = Vec::new();
         for &sequence in sequences {
             let origin = self.origin(sequence);
             let Some(pending) = self.requests.pending.get_mut(&sequence) else {
@@ -206,7 +199,7 @@ impl Replica {
             self.requests.attempts += 1;
             let attempt = self.requests.attempts;
             pending.open.insert(attempt);
-            pending.next_try = self.now.time + retry;
+            pending.next_try = self.now.time + self.settings.retry;
             let request = pending.request.clone();
             if leader == self.core.id() {
                 records.push((
@@ -227,18 +220,6 @@ impl Replica {
             }
         }
         self.accept(records)
-    }
-
-    /// Returns the time after which a request is repeated. Large requests may still be on their way, and copies would fill a slow network.
-    fn retry_time(&self) -> Duration {
-        let (retry, give_up) = (self.settings.retry, self.settings.give_up);
-        if self.is_leader() {
-            return retry;
-        }
-        let pending = self.requests.pending.values();
-        let bytes: usize = pending.map(|pending| pending.bytes).sum();
-        let factor = u32::try_from(1 + bytes / RETRY_BYTES).unwrap_or(u32::MAX);
-        retry.saturating_mul(factor).min(give_up / 2).max(retry)
     }
 
     fn origin(&self, sequence: u64) -> RequestId {
@@ -366,9 +347,6 @@ impl Replica {
         };
         pending.open.remove(&attempt);
         pending.given = None;
-        if pending.open.is_empty() {
-            pending.next_try = pending.next_try.min(self.now.time + self.settings.retry);
-        }
         if matches!(why, Refused::Busy | Refused::DiskFull) && pending.open.is_empty() {
             self.actions
                 .answers

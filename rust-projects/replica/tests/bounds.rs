@@ -56,17 +56,6 @@ fn requests_are_refused_at_the_uncommitted_bytes_limit() {
 }
 
 #[test]
-fn large_request_is_forwarded_at_most_twice_to_a_slow_leader() {
-    let mut cluster = Cluster::new(|_| {});
-    (1..=3).for_each(|node| cluster.hold_disk(node));
-    let client = cluster.write(cluster.follower(), &set(2 << 20));
-    cluster.pass(4500);
-    (1..=3).for_each(|node| cluster.release_disk(node));
-    assert_eq!(cluster.answer(client), Some(one(Reply::OK)));
-    assert_eq!(cluster.forwarded, 2);
-}
-
-#[test]
 fn requests_are_refused_at_the_unapplied_entries_limit() {
     let mut cluster = Cluster::new(|settings| settings.max_unapplied_entries = 3);
     let leader = cluster.leader();

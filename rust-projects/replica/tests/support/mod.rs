@@ -36,8 +36,6 @@ pub(crate) struct Cluster {
     /// For each server whose disk is stopped, the numbers of the writes that are not durable yet.
     held: BTreeMap<NodeId, Vec<WriteNumber>>,
     clients: Client,
-    /// Number of forwarded requests that servers have received.
-    pub(crate) forwarded: usize,
     /// Number of snapshots that servers have received.
     pub(crate) snapshots: usize,
     /// The data of the snapshot that was last sent to each server.
@@ -108,7 +106,6 @@ impl Cluster {
             held: BTreeMap::new(),
             most_answers: 0,
             clients: 0,
-            forwarded: 0,
             snapshots: 0,
             sent_snapshots: BTreeMap::new(),
             logs: BTreeMap::new(),
@@ -291,7 +288,6 @@ impl Cluster {
 
     /// Delivers a message to its receiver. A snapshot is delivered with its data.
     pub(crate) fn arrive(&mut self, from: NodeId, to: NodeId, message: PeerMessage) {
-        self.forwarded += usize::from(matches!(message, PeerMessage::Forward { .. }));
         let PeerMessage::Raft(envelope) = message else {
             return self.step(to, Event::Peer(from, message));
         };
