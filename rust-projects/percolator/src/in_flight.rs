@@ -207,6 +207,7 @@ mod tests {
                 range: KeyRange::all(),
                 direction: storage::Direction::Forward,
                 limit: 9,
+                max_key_bytes: usize::MAX,
                 at: at.clone(),
             };
             let key = "k".into();

@@ -66,8 +66,8 @@ impl ReadAt {
 pub struct Pair {
     /// The user key.
     pub key: Bytes,
-    /// The value, or the lock that must be resolved first.
-    pub value: std::result::Result<Bytes, LockInfo>,
+    /// The value, or the lock that must be resolved first. The box keeps a list of many values small.
+    pub value: std::result::Result<Bytes, Box<LockInfo>>,
 }
 
 /// The effect of a lock on a read.
@@ -157,6 +157,8 @@ pub struct Scan {
     pub direction: Direction,
     /// Maximum number of pairs in the reply.
     pub limit: usize,
+    /// The scan also ends as soon as the keys in the reply have more than this number of bytes.
+    pub max_key_bytes: usize,
     /// Read timestamp and locks to ignore.
     pub at: ReadAt,
 }
@@ -171,7 +173,8 @@ impl Request for Scan {
         let mut next_lock = locks.next().transpose()?;
         let mut pairs = Vec::new();
         let mut rest = self.range.clone();
-        while pairs.len() < self.limit {
+        let mut key_bytes = 0;
+        while pairs.len() < self.limit && key_bytes <= self.max_key_bytes {
             let recorded = columns.first_key(&rest, direction)?;
             let locked = next_lock.as_ref().map(|(key, _)| key.clone());
             let Some(key) = first_of(recorded, locked, direction) else {
@@ -186,7 +189,7 @@ impl Request for Scan {
             };
             let found = read(columns, &key, lock.as_ref(), &self.at)?;
             rest = rest_of(&rest, key.clone(), direction);
-            pairs.extend(pair(key, found));
+            pairs.extend(pair(key, found).inspect(|pair| key_bytes += pair.key.len()));
         }
         Ok(Draft::new(columns).finish(pairs))
     }
@@ -223,7 +226,7 @@ fn announced(columns: MvccReader<'_>, key: &[u8], lock: &Lock) -> Result<Option<
 }
 
 fn pair(key: Bytes, found: std::result::Result<Option<Bytes>, LockInfo>) -> Option<Pair> {
-    let value = found.transpose()?;
+    let value = found.transpose()?.map_err(Box::new);
     Some(Pair { key, value })
 }
 

@@ -365,6 +365,7 @@ fn compare(engine: &MemoryEngine, model: &Model, ts: u64) {
                 range: KeyRange::all(),
                 direction,
                 limit,
+                max_key_bytes: usize::MAX,
                 at: at(),
             };
             short(scan.decide(columns).unwrap().reply)

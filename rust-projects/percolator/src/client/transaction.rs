@@ -177,6 +177,7 @@ impl<'a, S: Store> Transaction<'a, S> {
                 range: range.clone(),
                 direction,
                 limit,
+                max_key_bytes: usize::MAX,
                 at: self.at.clone(),
             })?;
             let mut pairs = Vec::with_capacity(found.len());
@@ -184,7 +185,7 @@ impl<'a, S: Store> Transaction<'a, S> {
             for pair in found {
                 match pair.value {
                     Ok(value) => pairs.push((pair.key, value)),
-                    Err(lock) => locks.push(lock),
+                    Err(lock) => locks.push(*lock),
                 }
             }
             if locks.is_empty() {

@@ -150,6 +150,7 @@ fn read(columns: MvccReader<'_>, name: &str, mut words: Words<'_>) -> String {
                 range: range(plain[0], plain[1]),
                 direction,
                 limit,
+                max_key_bytes: usize::MAX,
                 at: words.at(plain[2]),
             };
             pairs(&scan.decide(columns).unwrap().reply)

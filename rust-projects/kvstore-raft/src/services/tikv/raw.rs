@@ -12,7 +12,7 @@ use storage::{Batch, Direction, KeyRange, Reader};
 
 use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction};
-use super::route::{Admission, Mode, check_value};
+use super::route::{Admission, Mode, check_count, check_value};
 use super::store::{Failure, Store};
 use super::values::{Swap, Write, column, living, value_of};
 use super::work::look_limited;
@@ -273,6 +273,7 @@ pub(super) async fn batch_scan(
 ) -> Result<pb::RawBatchScanResponse> {
     let direction = direction(request.reverse);
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
+    check_count(request.ranges.len())?;
     let ranges = request.ranges.into_iter().map(|range| {
         let range = ascending(range.start_key, range.end_key, request.reverse);
         admission.scan(range, direction)

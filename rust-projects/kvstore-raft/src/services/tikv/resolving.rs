@@ -18,7 +18,7 @@ use storage::{Batch, Direction, KeyRange};
 use super::convert::range;
 use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
-use super::route::{Admission, Mode, check_key_length, check_version};
+use super::route::{Admission, Mode, check_count, check_key_length, check_version};
 use super::store::{Failure, PATIENCE, Store};
 use super::transactional::{admit, distinct};
 use super::values;
@@ -230,6 +230,7 @@ pub(super) async fn resolve(
     store: &Arc<Store>,
     request: pb::ResolveLockRequest,
 ) -> Result<pb::ResolveLockResponse> {
+    check_count(request.txn_infos.len())?;
     let fate = |commit_ts: u64| (commit_ts > 0).then_some(Timestamp(commit_ts));
     let fates: BTreeMap<_, _> = match request.txn_infos.is_empty() {
         true => [(

@@ -34,6 +34,9 @@ pub(super) const MAX_KEY_BYTES: usize = 8 << 10;
 /// Maximum length of a value. A longer one could be written, but would not fit into a reply.
 pub(super) const MAX_VALUE_BYTES: usize = MAX_REPLY_BYTES - 2 * MAX_KEY_BYTES;
 
+/// Maximum number of keys, ranges or transactions in a request. Many more would keep an async thread busy for longer than an election timeout.
+const MAX_ITEMS: usize = 100_000;
+
 /// The kind of keys that a request uses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -132,6 +135,16 @@ pub(super) fn check_key_length(key: &[u8]) -> Result<()> {
     }
 }
 
+/// Checks that a list in a request is not too long.
+pub(super) fn check_count(count: usize) -> Result<()> {
+    match count {
+        ..=MAX_ITEMS => Ok(()),
+        _ => Err(Failure::Invalid(format!(
+            "the request has more than {MAX_ITEMS} keys, ranges or transactions: send several smaller requests"
+        ))),
+    }
+}
+
 /// Checks that a value is short enough to fit into a reply.
 pub(super) fn check_value(value: &[u8]) -> Result<()> {
     match value.len() {
@@ -186,6 +199,7 @@ impl Admission {
             return Err(Failure::NotLeader);
         };
         check_version(api, context)?;
+        check_count(context.resolved_locks.len() + context.committed_locks.len())?;
         let region = Arc::clone(&view.standing.region);
         if context.region_epoch != Some(epoch(region.epoch)) {
             return Err(Failure::Stale);
@@ -201,7 +215,8 @@ impl Admission {
         keys: impl IntoIterator<Item = &'a Bytes>,
     ) -> Result<Self> {
         let admission = Self::new(store, mode, context)?;
-        for key in keys {
+        for (count, key) in (1..).zip(keys) {
+            check_count(count)?;
             admission.check_key(key)?;
         }
         Ok(admission)

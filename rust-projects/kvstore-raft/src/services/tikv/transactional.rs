@@ -84,8 +84,9 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
     let scan = Scan {
         range: admission.scan(range, direction)?,
         direction,
-        // Nearly every pair takes more than four bytes, so more pairs than this cannot fit into a reply.
-        limit: (request.limit as usize).min(MAX_REPLY_BYTES / 4),
+        limit: request.limit as usize,
+        // If the scan ends for this reason, `bounded` refuses the reply.
+        max_key_bytes: MAX_REPLY_BYTES,
         at: read_at(request.version, context),
     };
     let at = scan.at.ts;

@@ -399,3 +399,68 @@ async fn pairs_with_different_ttls_are_written_in_one_entry() {
         assert_eq!((found.not_found, found.ttl > 0), (false, has_ttl));
     }
 }
+
+#[tokio::test]
+async fn requests_with_very_long_lists_are_refused() {
+    const MANY: usize = 100_001;
+    let world = world().await;
+    let store = &world.store;
+    let unlock = pb::PessimisticRollbackRequest {
+        context: context(1),
+        keys: vec![key('x', "d"); MANY],
+        ..Default::default()
+    };
+    let resolve = pb::ResolveLockRequest {
+        context: context(1),
+        txn_infos: vec![Default::default(); MANY],
+        ..Default::default()
+    };
+    let scan = pb::RawBatchScanRequest {
+        context: context(1),
+        ranges: vec![Default::default(); MANY],
+        ..Default::default()
+    };
+    let mut get = pb::GetRequest {
+        context: context(1),
+        key: key('x', "d"),
+        version: 1,
+    };
+    get.context.as_mut().unwrap().resolved_locks = vec![1; MANY];
+    for refused in [
+        transactional::unlock(store, unlock).await.map(drop),
+        transactional::get(store, get).await.map(drop),
+        resolving::resolve(store, resolve).await.map(drop),
+        raw::batch_scan(store, scan).await.map(drop),
+    ] {
+        assert!(
+            matches!(&refused, Err(Failure::Invalid(why)) if why.contains("smaller requests")),
+            "{refused:?}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn scan_stops_when_its_keys_no_longer_fit_into_a_reply() {
+    use percolator::{Timestamp, Write, WriteKind, write_key};
+    use storage::Engine;
+
+    let world = world().await;
+    let engine = &world.node.engine;
+    let put = Write::new(WriteKind::Put, Timestamp(1), Some("v".into())).encode();
+    for i in 0..600 {
+        let record = write_key(&key('x', &format!("d{i:08000}")), Timestamp(2));
+        engine.put(&record, &put).unwrap();
+    }
+    // A scan that reaches this record fails with another error.
+    let last = write_key(&key('x', "dz"), Timestamp(2));
+    engine.put(&last, b"?").unwrap();
+    let scan = pb::ScanRequest {
+        context: context(1),
+        start_key: key('x', "d"),
+        limit: u32::MAX,
+        version: 2,
+        ..Default::default()
+    };
+    let refused = transactional::scan(&world.store, scan).await.map(drop);
+    assert!(matches!(refused, Err(Failure::ReplyTooLong)), "{refused:?}");
+}
