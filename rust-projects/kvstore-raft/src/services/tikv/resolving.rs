@@ -347,6 +347,8 @@ async fn finish_keys(
 /// Commits or rolls back all transactions that started at or below `safe_point`. They must be unable to lock further keys. Afterwards,
 /// garbage collection can remove their records.
 pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> Result<()> {
+    // A request that has checked an earlier safe point may not have written its locks yet.
+    store.wait_for_changes().await;
     let mut range = KeyRange::all();
     loop {
         let epoch = store.standing().region.epoch;

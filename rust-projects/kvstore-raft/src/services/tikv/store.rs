@@ -41,7 +41,7 @@ use super::forward::LeaderChannel;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
-use super::work::{Memory, detached, look, look_limited};
+use super::work::{Memory, detached, look, look_in_turn, look_limited};
 use crate::base::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
@@ -121,7 +121,7 @@ impl From<storage::Error> for Failure {
 
 /// Maximum number of requests that check or resolve locks at the same time.
 const MAX_RESOLVING: usize = 32;
-/// Maximum number of other requests that read for a long time. Each needs a thread, and continues after its client has disconnected.
+/// Maximum number of long reads that change nothing. Each needs a thread, and continues after its client has disconnected.
 const MAX_LONG_READS: usize = 32;
 
 /// The store of a node. It executes all requests of TiKV's clients.
@@ -329,7 +329,7 @@ impl Store {
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
         let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
-        Ok(look_limited(self, &*view, decide).await?.0.reply)
+        Ok(look_in_turn(self, &*view, decide).await?.0.reply)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
@@ -460,7 +460,7 @@ impl Store {
         let decided = match reads {
             Reads::Unlimited => look(&*view, decide),
             Reads::Limited => {
-                let read = look_limited(self, &*view, |view| Ok(decide(view))).await;
+                let read = look_limited(self, &*view, |view| Ok(decide(view)));
                 read.and_then(|(decided, memory)| {
                     // A refusal keeps the memory too, because it may list many locks.
                     let (memory, decided) = (held.memory.insert(memory), decided?);
@@ -544,6 +544,11 @@ impl Store {
             .for_each(|given| state.in_flight.saw(given.last()));
         state.synced_in = state.synced_in.max(term);
         Ok(())
+    }
+
+    /// Waits until all changes that have already taken their snapshot are applied or have failed.
+    pub(super) async fn wait_for_changes(&self) {
+        drop(self.deleting.write().await);
     }
 
     /// Applies changes that delete ranges, at a time when no other change has taken its snapshot but not reached the log yet. Otherwise a

@@ -108,11 +108,25 @@ impl Drop for Memory {
     }
 }
 
-/// Runs `work` as [`look`] does, and limits the bytes that it reads, its time, and the number of long reads.
+/// Runs `work` as [`look`] does, and limits the bytes that it reads and its time.
 ///
 /// # Errors
 /// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after [`MAX_TIME`].
-pub(super) async fn look_limited<T>(
+pub(super) fn look_limited<T>(
+    store: &Store,
+    view: &dyn Reader,
+    work: impl Fn(&dyn Reader) -> Result<T, Failure>,
+) -> Result<(T, Memory), Failure> {
+    look(view, |view| {
+        limited(view, &store.used_bytes, MAX_TIME, &work)
+    })
+}
+
+/// Runs `work` as [`look_limited`] does, but a long read waits while too many others run. The caller must not hold latches.
+///
+/// # Errors
+/// Errors of [`look_limited`].
+pub(super) async fn look_in_turn<T>(
     store: &Store,
     view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, Failure>,

@@ -405,3 +405,21 @@ async fn long_read_waits_while_too_many_others_run() {
     drop(all);
     assert!(long.await.unwrap().is_empty());
 }
+
+#[tokio::test]
+async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
+    let world = World::new();
+    let (store, epoch, start) = (&world.store, world.epoch(), world.timestamp().await);
+    let request = prewrite(start, Mode::TwoPhases);
+    let (held, term, decided) = store.decide(request, epoch, Reads::Limited).await.unwrap();
+    let gc = crate::services::tikv::resolving::finish_below(store, start);
+    let (finished, applied) = tokio::join!(biased; gc, async {
+        // Without the wait, garbage collection would take its snapshot during these round trips.
+        world.timestamp().await;
+        world.timestamp().await;
+        store.finish(held, term, epoch, decided).await
+    });
+    assert!(finished.is_ok() && applied.is_ok());
+    let lock = MvccReader::new(&*world.node.engine).lock(&key());
+    assert_eq!(lock.unwrap(), None);
+}
