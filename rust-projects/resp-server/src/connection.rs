@@ -23,7 +23,7 @@ const MAX_READ_BYTES: usize = 64 << 10;
 /// Before the server closes a connection, it discards input for up to this time, and up to [`LINGER_BYTES`]. Closing with unread input would reset
 /// the connection, and the client might never see the last reply.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
-const LINGER_BYTES: usize = 16 << 20;
+const LINGER_BYTES: u64 = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Time that a request may take on average. The time above it is *excess time*.
@@ -44,8 +44,11 @@ const READ_AHEAD_BYTES_PER_MS: u64 = 1024;
 const MAX_READ_AHEAD_BYTES: u64 = 1 << 20;
 /// Maximum number of bytes that a client without the password can send in one turn. Thousands of such clients must not delay other tasks for long.
 const UNAUTHENTICATED_READ_BYTES: usize = 64;
-/// Size of the waiting input, in bytes, above which the server closes a connection that has not authenticated and does not read its replies.
-const UNAUTHENTICATED_WAITING_BYTES: usize = 1024;
+/// Number of turns after which a client without the password waits in a queue with the other such clients. A login needs fewer turns.
+const UNAUTHENTICATED_TURNS: usize = 16;
+/// Total size of the replies, in bytes, at which the server closes a connection that has not authenticated. The operating system would keep
+/// megabytes of unread replies for each connection.
+const UNAUTHENTICATED_REPLY_BYTES: usize = 16 << 10;
 
 /// Reasons why the server closes a connection.
 #[derive(Debug, thiserror::Error)]
@@ -54,8 +57,6 @@ enum ConnectionError {
     Io(#[from] io::Error),
     #[error("no data was sent or received for too long")]
     Idle,
-    #[error("the client sends many requests without the password, and reads no replies")]
-    Unauthenticated,
     #[error("the client has closed the connection, and its remaining requests take too long")]
     Abandoned,
 }
@@ -177,6 +178,9 @@ pub(crate) struct Connection<'a, S, H> {
     excess: ExcessTime,
     /// Total excess time since the client closed the connection.
     time_after_close: Duration,
+    /// Number of reads, and total size of the replies, before the client has authenticated.
+    restricted_turns: usize,
+    restricted_reply_bytes: usize,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
@@ -195,6 +199,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             excess: ExcessTime::default(),
             time_after_close: Duration::ZERO,
+            restricted_turns: 0,
+            restricted_reply_bytes: 0,
             server: Arc::clone(&slot.server),
         }
     }
@@ -225,6 +231,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             if next == Next::Read {
                 next = self.finish_requests();
             }
+            if self.requests.is_restricted {
+                self.restricted_reply_bytes += self.output.len();
+                if self.restricted_reply_bytes >= UNAUTHENTICATED_REPLY_BYTES {
+                    next = Next::Close;
+                }
+            }
             self.report_memory();
             let received = self.requests.input.len();
             self.excess.allow(std::mem::take(&mut self.requests.taken));
@@ -238,8 +250,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 next = Next::Again;
             }
             // Check this here as well: a client that sends requests without a pause must not prevent the server from stopping.
-            if next != Next::Close && self.server.stopping.load(Ordering::Relaxed) {
-                return Ok(());
+            if self.server.stopping.load(Ordering::Relaxed) {
+                next = Next::Close;
             }
             match next {
                 Next::Read => {
@@ -248,7 +260,11 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                     } else if !self.receive(stopped.as_mut()).await? {
                         return Ok(());
                     } else if self.requests.is_restricted {
-                        tokio::task::yield_now().await;
+                        self.restricted_turns += 1;
+                        match self.restricted_turns > UNAUTHENTICATED_TURNS {
+                            true => self.server.turns.wait().await,
+                            false => tokio::task::yield_now().await,
+                        }
                     }
                 }
                 Next::Again => tokio::task::yield_now().await,
@@ -401,13 +417,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// meantime: many clients write a whole pipeline before they read the first reply, so otherwise client and server would wait for each other.
     async fn send_and_receive(&mut self, sent: &mut usize) -> Result<(), ConnectionError> {
         let idle_timeout = self.server.clients.config.idle_timeout;
-        let (mut may_receive, limit) = (true, self.requests.read_limit());
+        let mut may_receive = !self.requests.is_restricted;
         loop {
-            if self.requests.is_restricted
-                && self.requests.input.len() > UNAUTHENTICATED_WAITING_BYTES
-            {
-                return Err(ConnectionError::Unauthenticated);
-            }
             self.report_memory();
             self.client.wait_for_memory().await;
             let (stream, input) = (&mut self.stream, &mut self.requests.input);
@@ -423,7 +434,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                     return Poll::Pending;
                 }
                 input.reserve(MAX_READ_BYTES);
-                poll_read(stream, input, limit, context).map_ok(Progress::Received)
+                poll_read(stream, input, usize::MAX, context).map_ok(Progress::Received)
             });
             let progress = tokio::select! {
                 biased;
@@ -445,17 +456,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
     /// Ends the stream towards the client, then discards input until the client closes its side or [`LINGER_TIMEOUT`] is over.
     async fn linger(&mut self) -> io::Result<()> {
         self.stream.shutdown().await?;
-        let mut input = std::mem::take(&mut self.requests.input);
-        let discard = async {
-            let mut discarded = 0;
-            while discarded < LINGER_BYTES {
-                input.clear();
-                match self.stream.read_buf(&mut input).await {
-                    Ok(0) | Err(_) => return,
-                    Ok(received) => discarded += received,
-                }
-            }
-        };
+        let (mut input, mut nowhere) = ((&mut self.stream).take(LINGER_BYTES), tokio::io::sink());
+        let discard = tokio::io::copy(&mut input, &mut nowhere);
         // Ignore a timeout: the connection is closed anyway.
         let _ = time::timeout(LINGER_TIMEOUT, discard).await;
         Ok(())

@@ -36,6 +36,7 @@ mod process;
 pub mod prometheus;
 mod slowlog;
 mod stats;
+mod turns;
 mod web_page;
 
 use std::future::Future;
@@ -60,6 +61,7 @@ pub use info::{Info, REDIS_VERSION};
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use process::stop_signal;
 pub use stats::Stats;
+pub use turns::Turns;
 pub use web_page::{WEB_PAGE_REFUSAL, is_from_web_page};
 
 use connection::Connection;
@@ -113,6 +115,8 @@ struct Server {
     stop: Notify,
     /// Notified when the last connection closes while the server stops.
     drained: Notify,
+    /// The queue for connections that keep sending without the password.
+    turns: Turns,
 }
 
 /// Binds `addr` without accepting connections yet. A restarted server can bind the same address at once. If the
@@ -157,6 +161,7 @@ pub async fn serve<S, F, H>(
         stopping: AtomicBool::new(false),
         stop: Notify::new(),
         drained: Notify::new(),
+        turns: Turns::default(),
     });
     let mut shutdown = pin!(shutdown);
     let mut measuring = pin!(server.clients.stats.measure_command_rate());

@@ -6,7 +6,7 @@ use std::future::{pending, ready};
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use resp_server::{Clients, Config, Handler, Next, Requests, Stats, bind, serve};
@@ -60,6 +60,24 @@ impl Handler for Count {
     }
 }
 
+/// A handler that counts the requests of all connections. For `ROUND` it lets the other tasks run, and replies with the number of their requests.
+struct Round;
+
+impl Handler for Round {
+    async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
+        static TOTAL: AtomicUsize = AtomicUsize::new(0);
+        while let Some(request) = requests.take() {
+            let before = TOTAL.fetch_add(1, Ordering::Relaxed) + 1;
+            if request.args[0] == "ROUND" {
+                tokio::task::yield_now().await;
+                writeln!(replies, "{}", TOTAL.load(Ordering::Relaxed) - before).unwrap();
+                return Next::Close;
+            }
+        }
+        Next::Read
+    }
+}
+
 /// Starts a server on a thread that runs until the test's process ends.
 fn start(max_connections: usize) -> (SocketAddr, Arc<Stats>) {
     start_with(max_connections, false)
@@ -95,7 +113,7 @@ fn start_handler<H: Handler>(config: Config, handler: fn() -> H) -> (SocketAddr,
             .unwrap();
         runtime.block_on(async {
             let socket = bind("127.0.0.1:0".parse().unwrap()).unwrap();
-            let listener = socket.listen(16).unwrap();
+            let listener = socket.listen(128).unwrap();
             sender.send(listener.local_addr().unwrap()).unwrap();
             // Like TLS, this stream keeps bytes until it is flushed.
             let buffered = |socket| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
@@ -174,6 +192,45 @@ fn client_without_the_password_gets_short_turns() {
     let counts: Vec<usize> = text.lines().map(|line| line.parse().unwrap()).collect();
     assert_eq!(counts.iter().sum::<usize>(), 2000);
     assert!(counts.iter().all(|&count| count <= 32), "{counts:?}");
+}
+
+#[test]
+fn few_clients_without_the_password_run_in_one_round() {
+    const CLIENTS: usize = 100;
+    let config = Config {
+        password: secrets::Secret::new(b"secret"),
+        max_connections: 2 * CLIENTS,
+        ..Config::default()
+    };
+    let (addr, stats) = start_handler(config, || Round);
+    // Each request fills one turn.
+    let requests = format!("{}\n", "a".repeat(63)).repeat(1000);
+    let mut others: Vec<_> = (0..CLIENTS).map(|_| connect(addr)).collect();
+    let mut send = |bytes: &[u8]| {
+        others
+            .iter_mut()
+            .for_each(|it| it.write_all(bytes).unwrap())
+    };
+    send(&requests.as_bytes()[..2048]);
+    while stats.bytes_in.load(Ordering::Relaxed) < 2048 * CLIENTS as u64 {
+        std::thread::yield_now();
+    }
+    let mut client = connect(addr);
+    send(requests.as_bytes());
+    client.write_all(b"ROUND\n").unwrap();
+    let mut text = String::new();
+    client.read_to_string(&mut text).unwrap();
+    assert!(text.trim().parse::<usize>().unwrap() <= 16, "{text}");
+}
+
+#[test]
+fn client_without_the_password_gets_few_replies() {
+    let mut client = connect(start_with(10, true).0);
+    client.write_all(&b"a\n".repeat(10_000)).unwrap();
+    client.shutdown(Shutdown::Write).unwrap();
+    let mut text = String::new();
+    client.read_to_string(&mut text).unwrap();
+    assert_eq!(text.len() >> 10, 16);
 }
 
 #[test]

@@ -173,6 +173,24 @@ fn replies_wait_until_the_written_value_is_synced() {
 }
 
 #[test]
+fn stop_does_not_reset_a_connection_with_unread_requests() {
+    let mut server = TestServer::start(SyncPolicy::Always);
+    server.disk.hold_syncs();
+    let mut stream = server.send("SET a 1\r\n");
+    server.wait_until_applied(1);
+    stream.write_all(b"SET b 2\r\n").unwrap();
+    drop(server.stop.take());
+    while TcpStream::connect(server.addr).is_ok() {
+        thread::sleep(Duration::from_millis(1));
+    }
+    server.disk.release_syncs();
+    // A reset would discard the replies that are still on their way.
+    let mut replies = String::new();
+    stream.read_to_string(&mut replies).unwrap();
+    assert_eq!((&*replies, server.engine.applied()), ("+OK\r\n", 1));
+}
+
+#[test]
 fn commands_executed_during_a_sync_share_the_next_sync() {
     const CLIENTS: u64 = 20;
     let server = TestServer::start(SyncPolicy::Always);

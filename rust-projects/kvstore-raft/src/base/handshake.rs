@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use resp_server::Turns;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -18,15 +19,16 @@ const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// Performs the TLS handshake as the server.
+/// Performs the TLS handshake as the server. A signature can take milliseconds, so the handshakes of a port wait for `turns`.
 ///
 /// # Errors
 /// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].
 pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     acceptor: TlsAcceptor,
     stream: S,
+    turns: Turns,
 ) -> io::Result<TlsStream<S>> {
-    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
+    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, turns.run(acceptor.accept(stream))).await;
     shaken.unwrap_or_else(|_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
@@ -119,6 +121,28 @@ impl LogRateLimiter {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn other_tasks_run_between_simultaneous_handshakes() {
+        let (turns, mut clients) = (Turns::default(), Vec::new());
+        let mut handshakes = Vec::new();
+        for _ in 0..50 {
+            let (client, server) = tokio::io::duplex(1024);
+            let acceptor = super::super::anonymous_tls::ACCEPTOR.clone();
+            handshakes.push(tokio::spawn(handshake(acceptor, server, turns.clone())));
+            clients.push(client);
+        }
+        for _ in 0..100 {
+            tokio::task::yield_now().await;
+        }
+        // This wakes all handshakes at once, and each one ends at its next step.
+        drop(clients);
+        while !handshakes.is_empty() {
+            tokio::task::yield_now().await;
+            let ended = handshakes.extract_if(.., |task| task.is_finished()).count();
+            assert!(ended <= 16, "{ended}");
+        }
+    }
 
     #[test]
     fn log_rate_limiter_drops_repeated_and_excess_lines() {

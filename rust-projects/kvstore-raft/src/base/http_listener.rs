@@ -15,6 +15,7 @@ use axum::response::{IntoResponse, Response};
 use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
+use resp_server::Turns;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
@@ -72,6 +73,7 @@ impl Gate {
         let table = Table::new(self.max_connections);
         let gate = Arc::new(self);
         let shared_streams = Arc::new(Semaphore::new(SHARED_STREAMS));
+        let turns = Turns::default();
         let mut connections = JoinSet::new();
         let mut checks = time::interval(Duration::from_secs(1));
         loop {
@@ -79,16 +81,21 @@ impl Gate {
                 now = checks.tick() => table.close_overdue(now),
                 (stream, from) = accept(&listener) => {
                     let socket = table.open(stream, from, Instant::now());
-                    connections.spawn(Arc::clone(&gate).serve_connection(socket, Arc::clone(&shared_streams)));
+                    connections.spawn(Arc::clone(&gate).serve_connection(socket, Arc::clone(&shared_streams), turns.clone()));
                 }
             }
             while connections.try_join_next().is_some() {}
         }
     }
 
-    async fn serve_connection(self: Arc<Self>, socket: Socket, shared_streams: Arc<Semaphore>) {
+    async fn serve_connection(
+        self: Arc<Self>,
+        socket: Socket,
+        shared_streams: Arc<Semaphore>,
+        turns: Turns,
+    ) {
         let connection = Arc::clone(&socket.connection);
-        let Some(stream) = self.handshake(socket, &connection).await else {
+        let Some(stream) = self.handshake(socket, &connection, turns).await else {
             return;
         };
         let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
@@ -120,12 +127,17 @@ impl Gate {
     }
 
     /// Performs the TLS handshake and exchanges the proofs, if the connection needs them. Returns `None` if it is refused.
-    async fn handshake(&self, socket: Socket, connection: &Connection) -> Option<Box<dyn Stream>> {
+    async fn handshake(
+        &self,
+        socket: Socket,
+        connection: &Connection,
+        turns: Turns,
+    ) -> Option<Box<dyn Stream>> {
         let credentials = &self.authenticator.credentials;
         if socket.peek().await? != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        let stream = handshake::handshake(credentials.acceptor(), socket).await;
+        let stream = handshake::handshake(credentials.acceptor(), socket, turns).await;
         let mut stream = stream
             .inspect_err(|error| handshake::refused(connection.from, error, &self.lines))
             .ok()?;

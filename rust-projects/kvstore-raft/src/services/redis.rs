@@ -18,7 +18,7 @@ use commands::{
 use raft::Refused;
 use replica::{Answer, Request};
 use resp_server::{
-    Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests,
+    Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests, Turns,
     coarse_time,
 };
 use tokio::net::TcpListener;
@@ -82,7 +82,8 @@ pub(crate) async fn serve(
             resp_server::serve(listener, clients, plain, handler, pending()).await;
         }
         Some(acceptor) => {
-            let encrypted = move |socket| handshake(acceptor.clone(), socket);
+            let turns = Turns::default();
+            let encrypted = move |socket| handshake(acceptor.clone(), socket, turns.clone());
             resp_server::serve(listener, clients, encrypted, handler, pending()).await;
         }
     }
@@ -98,6 +99,8 @@ struct ClientHandler {
     inbox: NodeHandle,
     /// Each step with the protocol for its replies; `None` if the client wants no replies.
     steps: VecDeque<(Option<Protocol>, Step)>,
+    /// A request that is planned after `steps`, because its reply must show their effects.
+    postponed: Option<wire::Request>,
     /// The database in which all of `steps` start.
     database: Database,
     /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction must be aborted.
@@ -214,6 +217,7 @@ impl ClientHandler {
             shared,
             inbox,
             steps: VecDeque::new(),
+            postponed: None,
             database: Database::default(),
             watches: Some(Vec::new()),
             next: Next::Read,
@@ -236,24 +240,16 @@ impl ClientHandler {
     /// with the connection afterwards.
     async fn plan(&mut self, requests: &mut Requests) -> Next {
         let (mut bytes, began) = (0, coarse_time());
-        while let Some(request) = requests.take() {
-            // A client without the password must not cause work for the node's thread.
-            match request.args.first().filter(|_| self.is_allowed()) {
-                Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
-                    self.host.status = self.inbox.status().await;
-                }
-                Some(name) if name.eq_ignore_ascii_case(b"SELECT") => {
-                    if let Err(reply) = self.learn_version(&request.args).await {
-                        // Many clients do not wait for this reply. Their next commands must not run in the old database.
-                        let last = (self.session.reply_protocol(), Step::Reply(reply));
-                        self.steps.push_back(last);
-                        return Next::Close;
-                    }
-                }
-                Some(name) if Failover::is_needed_for(name) => {
-                    self.host.failover.refresh(&self.inbox, &self.session).await;
-                }
-                _ => {}
+        while let Some(request) = self.postponed.take().or_else(|| requests.take()) {
+            if !self.steps.is_empty() && shows_earlier_commands(&request.args) {
+                self.postponed = Some(request);
+                return Next::Again;
+            }
+            if let Err(reply) = self.prepare(&request.args).await {
+                // Many clients do not wait for the reply to SELECT. Their next commands must not run in the old database.
+                let last = (self.session.reply_protocol(), Step::Reply(reply));
+                self.steps.push_back(last);
+                return Next::Close;
             }
             bytes += size(&request.args);
             let admitted = self
@@ -300,6 +296,22 @@ impl ClientHandler {
             }
         }
         Next::Read
+    }
+
+    /// Gets the facts that the session needs for a request from the node's thread. Returns an error reply if a SELECT cannot be answered.
+    async fn prepare(&mut self, args: &[Bytes]) -> Result<(), Reply> {
+        // A client without the password must not cause work for the node's thread.
+        match args.first().filter(|_| self.is_allowed()) {
+            Some(name) if name.eq_ignore_ascii_case(b"INFO") => {
+                self.host.status = self.inbox.status().await;
+            }
+            Some(name) if name.eq_ignore_ascii_case(b"SELECT") => self.learn_version(args).await?,
+            Some(name) if Failover::is_needed_for(name) => {
+                self.host.failover.refresh(&self.inbox, &self.session).await;
+            }
+            _ => {}
+        }
+        Ok(())
     }
 
     /// Returns true if the planned steps may select another database for the next request.
@@ -487,6 +499,11 @@ impl Group {
     fn is_full(&self) -> bool {
         self.commands.len() >= MAX_GROUP_COMMANDS || self.bytes >= MAX_GROUP_BYTES
     }
+}
+
+/// Returns true for the commands that the connection answers itself, although their replies depend on earlier reads and writes.
+fn shows_earlier_commands(args: &[Bytes]) -> bool {
+    matches!(args, [name, ..] if name.eq_ignore_ascii_case(b"INFO") || name.eq_ignore_ascii_case(b"SLOWLOG"))
 }
 
 fn select(database: u8) -> Vec<Bytes> {
@@ -680,6 +697,19 @@ mod tests {
         let read = tokio::time::timeout(PATIENCE, client.read_to_end(&mut replies));
         read.await.expect("QUIT closes the connection").unwrap();
         assert!(replies.ends_with(b"x\r\n+OK\r\n+OK\r\n"));
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn pipelined_info_waits_for_the_earlier_writes() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut client = TcpStream::connect(start(inbox, None).await).await.unwrap();
+        client.write_all(b"FLUSHALL\nINFO\n").await.unwrap();
+        let next = || tokio::task::block_in_place(|| incoming.next(Duration::from_secs(60)));
+        let Some(NodeRequest::Execute(.., asker)) = next() else {
+            panic!("expected FLUSHALL first");
+        };
+        asker.tell(Answer::Replies(vec![Reply::OK]));
+        assert!(matches!(next(), Some(NodeRequest::Status(_))));
     }
 
     #[tokio::test]
