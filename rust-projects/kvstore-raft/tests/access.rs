@@ -365,6 +365,19 @@ async fn http2_refusal_has_an_empty_body() {
 }
 
 #[test]
+fn http_client_that_reads_nothing_fills_only_small_buffers() {
+    let (place, _nodes) = guarded(1);
+    drop(connect(place.port(1)));
+    let mut stream = TcpStream::connect(place.peer_addr(1)).unwrap();
+    rustix::net::sockopt::set_socket_send_buffer_size(&stream, 32 << 10).unwrap();
+    let patience = std::time::Duration::from_secs(1);
+    stream.set_write_timeout(Some(patience)).unwrap();
+    let requests = b"GET /livez HTTP/1.1\r\n\r\n".repeat(1000);
+    let sent = (0..25).try_for_each(|_| stream.write_all(&requests));
+    assert!(sent.is_err(), "the node takes all requests");
+}
+
+#[test]
 fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
     let place = place(2, 1);
     let _node = place.start_with(1, &[format!("--metrics-addr={}", place.peer_addr(2))]);

@@ -44,8 +44,10 @@ const READ_AHEAD_BYTES_PER_MS: u64 = 1024;
 const MAX_READ_AHEAD_BYTES: u64 = 1 << 20;
 /// Maximum number of bytes that a client without the password can send in one turn. Thousands of such clients must not delay other tasks for long.
 const UNAUTHENTICATED_READ_BYTES: usize = 64;
-/// Number of turns after which a client without the password waits in a queue with the other such clients. A login needs fewer turns.
-const UNAUTHENTICATED_TURNS: usize = 16;
+/// Number of turns after which a client without the password waits in a queue with the other such clients. A usual login needs no more.
+const UNQUEUED_TURNS: usize = 2;
+/// Number of turns at which the server closes a connection that has not authenticated. The operating system enlarges the buffer of a busy socket.
+const UNAUTHENTICATED_TURNS: usize = 1024;
 /// Total size of the replies, in bytes, at which the server closes a connection that has not authenticated. The operating system would keep
 /// megabytes of unread replies for each connection.
 const UNAUTHENTICATED_REPLY_BYTES: usize = 16 << 10;
@@ -233,7 +235,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             }
             if self.requests.is_restricted {
                 self.restricted_reply_bytes += self.output.len();
-                if self.restricted_reply_bytes >= UNAUTHENTICATED_REPLY_BYTES {
+                if self.restricted_reply_bytes >= UNAUTHENTICATED_REPLY_BYTES
+                    || self.restricted_turns >= UNAUTHENTICATED_TURNS
+                {
                     next = Next::Close;
                 }
             }
@@ -261,7 +265,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                         return Ok(());
                     } else if self.requests.is_restricted {
                         self.restricted_turns += 1;
-                        match self.restricted_turns > UNAUTHENTICATED_TURNS {
+                        match self.restricted_turns > UNQUEUED_TURNS {
                             true => self.server.turns.wait().await,
                             false => tokio::task::yield_now().await,
                         }

@@ -234,6 +234,14 @@ fn client_without_the_password_gets_few_replies() {
 }
 
 #[test]
+fn endless_empty_lines_without_the_password_are_refused() {
+    let mut client = connect(start_with(10, true).0);
+    client.write_all(&b"\n".repeat(70_000)).unwrap();
+    client.write_all(b"PING\n").unwrap();
+    assert_eq!(client.read(&mut [0]).unwrap(), 0);
+}
+
+#[test]
 fn client_beyond_the_connection_limit_gets_an_error() {
     let (addr, _) = start(1);
     let mut first = connect(addr);

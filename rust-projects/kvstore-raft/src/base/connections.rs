@@ -15,6 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
+use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{self, Instant, Sleep};
@@ -26,6 +27,8 @@ const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of a connection that receives nothing. The connection is closed after one to two times this duration. gRPC clients answer pings,
 /// so their connections stay open.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
+/// Size of each socket buffer of a connection that can only ask for pages. Linux doubles the value.
+const SMALL_BUFFER_BYTES: usize = 32 << 10;
 
 /// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -204,6 +207,15 @@ impl Connection {
         } else if let Some(this) = remove(&mut open.pending, self) {
             open.admitted.push(this);
             self.is_admitted.store(true, Ordering::Relaxed);
+        }
+    }
+
+    /// Keeps the buffers of the socket small. Otherwise the operating system keeps megabytes for a client that reads no replies.
+    pub(super) fn limit_buffers(&self) {
+        if let Some((stream, _)) = &*lock(&self.stream) {
+            // If this fails, the connection still works.
+            let _ = sockopt::set_socket_send_buffer_size(stream, SMALL_BUFFER_BYTES);
+            let _ = sockopt::set_socket_recv_buffer_size(stream, SMALL_BUFFER_BYTES);
         }
     }
 

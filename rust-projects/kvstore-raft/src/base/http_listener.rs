@@ -102,6 +102,7 @@ impl Gate {
         let (streams, _share) = if connection.knows_token() {
             (MAX_STREAMS, None)
         } else if self.blocks_tikv || self.has_only_pages {
+            connection.limit_buffers();
             (MAX_STRANGER_STREAMS, None)
         } else {
             take_streams(&shared_streams)
