@@ -34,7 +34,10 @@ impl RaftLog {
     /// is still usable. [`Error::DiskFull`]; [`Error::Poisoned`].
     pub fn reclaim(&mut self) -> Result<usize> {
         let mut removed = self.remove_unneeded()?;
-        if self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes) {
+        // A segment with kept entries would not be removed, and would keep the space that is allocated after its end.
+        let keeps_active = kept::runs(&self.kept).any(|run| run.segment == self.active.id());
+        if !keeps_active && self.active.position > EARLY_END_BYTES.max(16 * self.stats().live_bytes)
+        {
             let before = self.closed.len() + 1;
             self.rotate(0, false)?;
             removed += before - self.closed.len();

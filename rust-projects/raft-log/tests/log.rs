@@ -424,3 +424,22 @@ fn kept_entries_are_not_read_from_a_damaged_segment() {
     let read = log.reader(1, 101..=101).unwrap().read();
     assert!(matches!(read, Err(Error::Damaged(_))), "{read:?}");
 }
+
+#[test]
+fn purges_do_not_end_segments_early_while_entries_are_kept() {
+    let disk = FaultFs::new();
+    let options = Options {
+        segment_bytes: 8 << 20,
+        entropy: 42,
+    };
+    let (mut log, _) = RaftLog::open(Arc::new(disk.clone()), &dir(), options).unwrap();
+    log.keep_purged(1, Some(1));
+    for index in 1..=10 {
+        let mut write = entries(1, [index]);
+        write.entries[0].payload = raft::Payload::Command(vec![7; 600 << 10].into());
+        log.append(&[(1, write)]).unwrap();
+        log.purge(&[(1, id(1, index), members([1]))]).unwrap();
+        log.reclaim().unwrap();
+    }
+    assert_eq!(log.stats().segments, 1);
+}
