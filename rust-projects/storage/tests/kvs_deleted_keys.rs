@@ -1,12 +1,13 @@
-//! Limits for the memory that deleted keys take in the index.
+//! Limits for the memory that deleted keys and old records take.
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 mod support;
 
+use storage::file::FileSystem;
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Engine, KeyRange, SyncPolicy};
+use storage::{Batch, Engine, KeyRange, Snapshots, SyncPolicy};
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 
@@ -63,4 +64,53 @@ fn deleted_keys_between_large_values_leave_memory() {
     engine.maintain().unwrap();
     let after = engine.stats().deleted_key_bytes;
     assert!(after < before / 4, "{after} of {before} bytes are left");
+}
+
+#[test]
+fn open_snapshot_does_not_keep_keys_that_it_never_saw() {
+    let engine = open(&FaultFs::new());
+    engine.put(b"old", b"value").unwrap();
+    let expected = support::content(&engine);
+    let snapshot = engine.snapshot().unwrap();
+    for round in 0..=250 {
+        // Compaction copies these keys together with the old value, and later they are deleted.
+        let mut batch = Batch::new();
+        batch.delete_range(KeyRange::all());
+        for number in 0..100 {
+            batch.put(vec![b'l', round, number], "12345");
+        }
+        engine.write(&batch).unwrap();
+        engine.put(b"filler", &[7; 16_000]).unwrap();
+        engine.maintain().unwrap();
+    }
+    let stats = engine.stats();
+    assert!(stats.deleted_key_bytes < 2 * SEGMENT_BYTES, "{stats:?}");
+    assert!(stats.disk_bytes < 4 * SEGMENT_BYTES, "{stats:?}");
+    assert_eq!(support::content(&*snapshot), expected);
+}
+
+/// Opening the engine loads all hint files into memory at the same time.
+#[test]
+fn hint_files_stay_small_although_garbage_is_rare() {
+    for reopens in [false, true] {
+        let disk = FaultFs::new();
+        let mut engine = open(&disk);
+        for number in 0..200 {
+            engine.put(&[b'v', number], &[7; 16_000]).unwrap();
+        }
+        for round in 0..100 {
+            engine.put(&[b'k', round], b"stays").unwrap();
+            (0..30).for_each(|_| engine.put(&[b'c'; 200], b"counter").unwrap());
+        }
+        if reopens {
+            engine.close().unwrap();
+            engine = open(&disk);
+        }
+        engine.maintain().unwrap();
+        let mut hints = disk.list(support::DIR.as_ref()).unwrap();
+        hints.retain(|path| support::has_extension(path, "hint"));
+        let len = |path: &std::path::PathBuf| disk.read(path).unwrap().len() as u64;
+        let bytes: u64 = hints.iter().map(len).sum();
+        assert!(bytes < 5 * SEGMENT_BYTES, "{bytes} bytes");
+    }
 }

@@ -218,6 +218,7 @@ impl ApplyStep<'_> {
             .columns
             .change(key, old_len, version.value_len());
         self.writer.key_memory.change(key, died, Some(version));
+        self.writer.key_memory.add_stale(key, was_put.into());
         if let Some(old) = died {
             self.shared.release_record(self.writer, &old, key.len());
         }

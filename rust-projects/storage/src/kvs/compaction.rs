@@ -19,12 +19,12 @@ use bytes::Bytes;
 
 use super::format::{Change, Frame, HEADER_LEN, PlacedRecord};
 use super::hint::hint_path;
-use super::index::{Entry, Version};
+use super::index::{Entry, Positions, Version};
 use super::output::Output;
 use super::reserve::Purpose;
 use super::segment::{self, Segment};
-use super::shared::{EngineInner, Writer, lock, put_len, tombstone_len};
-use crate::{Error, Result, Seq};
+use super::shared::{EngineInner, lock, put_len, tombstone_len};
+use crate::{Error, Result};
 
 /// Number of index entries that compaction updates each time it takes the writer's lock.
 const PUBLISH_SLICE: usize = 256;
@@ -65,8 +65,6 @@ struct Plan {
     range_moves: Vec<RangeMove>,
     /// Keys of put records that were not copied, because no reader needs these values any more.
     stale: Vec<Bytes>,
-    /// Keys whose tombstones were not copied, because they no longer hide an older value.
-    spent: Vec<(Bytes, Version)>,
     /// Bytes of superseded versions that were copied because open snapshots need them.
     pinned: u64,
 }
@@ -81,8 +79,7 @@ pub(super) struct Replaced {
 impl Replaced {
     /// Copies the keys, so that they do not keep the whole content of the segments in memory.
     fn release_memory(&mut self) {
-        let spent = self.plan.spent.iter_mut().map(|(key, _)| key);
-        for key in self.plan.stale.iter_mut().chain(spent) {
+        for key in &mut self.plan.stale {
             *key = Bytes::copy_from_slice(key);
         }
     }
@@ -197,12 +194,17 @@ impl EngineInner {
         is_scarce.then(|| 1 + added * 100 / self.segments.sum(Segment::live_bytes).max(1))
     }
 
-    /// If deleted keys take too much memory, returns the share of garbage in percent from which a segment is compacted.
-    /// The more memory they take, the lower is the share.
+    /// If deleted keys take too much memory, or if stale records would do so at the next open, returns the share of
+    /// garbage in percent from which a segment is compacted. The more memory they take, the lower is the share.
     fn least_garbage_for_memory(&self) -> Option<u64> {
         let memory = lock(&self.writer).key_memory;
-        let allowed = memory.live.max(self.options.segment_bytes / 2);
-        (memory.deleted > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(memory.deleted))
+        let least = |bytes: u64, always_allowed: u64| {
+            let allowed = memory.live.max(always_allowed);
+            (bytes > allowed).then(|| (LEAST_GARBAGE * allowed).div_ceil(bytes))
+        };
+        let deleted = least(memory.deleted, self.options.segment_bytes / 2);
+        let stale = least(memory.stale, self.options.segment_bytes * 2);
+        deleted.into_iter().chain(stale).min()
     }
 
     /// Ends the active segment before it is full, so that compaction can free its garbage. Does so only if disk space
@@ -230,7 +232,7 @@ impl EngineInner {
 
     /// Returns the segments to compact now. These are the segments without live records and, if the share of garbage in
     /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage. If disk space is
-    /// scarce, or deleted keys take too much memory, less garbage is enough.
+    /// scarce, or the garbage takes too much memory, less garbage is enough.
     fn victims(&self) -> Vec<Arc<Segment>> {
         let active = lock(&self.writer).active.id();
         let oldest = self.snapshots.oldest();
@@ -259,10 +261,11 @@ impl EngineInner {
             .into_iter()
             .filter(|segment| is_wasteful(segment) || (scarce.is_none() && is_small(segment)))
             .filter(|segment| !segment.is_damaged())
-            // Skip a segment if it contains superseded records that the oldest open snapshot still needs.
+            // Skip a segment if the oldest open snapshot still needs most of its garbage.
             .filter(|segment| {
-                let pinned = *lock(&segment.pinned_by);
-                pinned.is_none() || pinned != oldest
+                segment.pinned.get().is_none_or(|&(position, bytes)| {
+                    Some(position) != oldest || segment.garbage() > 2 * bytes
+                })
             })
             // If a backup shares the file, removing the segment frees no space. Its copy would use up the reserve.
             .filter(|segment| {
@@ -309,7 +312,7 @@ impl EngineInner {
         pace: Pace<'_>,
     ) -> Result<bool> {
         let bytes = Bytes::from(victim.read_all()?);
-        let floor = self.snapshots.floor(|| self.visible());
+        let positions = self.positions();
         let ranges = self.ranges_in(victim.id());
         let mut done = HEADER_LEN as u64;
         let mut step = CopyStep {
@@ -317,7 +320,7 @@ impl EngineInner {
             victims,
             victim,
             bytes: &bytes,
-            floor,
+            positions,
             ranges,
             output,
             plan,
@@ -352,8 +355,8 @@ impl EngineInner {
 
     fn publish(&self, segment: Segment, plan: &Plan) {
         let segment = Arc::new(segment);
-        if plan.pinned > 0 {
-            *lock(&segment.pinned_by) = self.snapshots.oldest();
+        if let Some(oldest) = self.snapshots.oldest().filter(|_| plan.pinned > 0) {
+            segment.pinned.get_or_init(|| (oldest, plan.pinned));
         }
         self.segments.insert(&segment);
         self.segments
@@ -403,7 +406,7 @@ impl EngineInner {
             .compacted_segments
             .fetch_add(segments.len() as u64, Ordering::Relaxed);
         if let Some(Replaced { plan, .. }) = replaced.take() {
-            self.settle(plan);
+            self.settle(&plan.stale);
         }
         Ok(())
     }
@@ -427,62 +430,22 @@ impl EngineInner {
         })
     }
 
-    fn settle(&self, plan: Plan) {
-        let mut waiting = std::mem::take(&mut *lock(&self.waiting_tombstones));
-        waiting.extend(plan.spent);
-        for slice in plan.stale.chunks(PUBLISH_SLICE) {
+    /// Stops counting the removed records of the keys `stale`. Drops the tombstones that no longer hide a record. No
+    /// reader needs them either, because compaction copies each value that a reader can see.
+    fn settle(&self, stale: &[Bytes]) {
+        for slice in stale.chunks(PUBLISH_SLICE) {
             let mut writer = lock(&self.writer);
-            let floor = self.snapshots.floor(|| self.visible());
             for key in slice {
+                writer.key_memory.remove_stale(key);
                 if let Some((0, newest)) = self.index.forget_stale(key)
                     && !newest.is_put()
-                    && !self.drop_tombstone(&mut writer, key, newest, floor)
                 {
-                    waiting.push((key.clone(), newest));
+                    self.index.remove(key, || self.positions());
+                    self.release_record(&mut writer, &newest, key.len());
+                    writer.key_memory.change(key, Some(newest), None);
                 }
             }
         }
-        self.retry_tombstones(&waiting);
-    }
-
-    /// Drops the tombstones that no longer hide a record, except those that an open snapshot still needs.
-    pub(super) fn retry_tombstones(&self, waiting: &[(Bytes, Version)]) {
-        let mut kept = Vec::new();
-        for slice in waiting.chunks(PUBLISH_SLICE) {
-            let mut writer = lock(&self.writer);
-            let floor = self.snapshots.floor(|| self.visible());
-            for (key, version) in slice {
-                if !self.drop_tombstone(&mut writer, key, *version, floor) {
-                    // Copy the key: a slice would keep the whole content of the segment in memory.
-                    kept.push((Bytes::copy_from_slice(key), *version));
-                }
-            }
-        }
-        lock(&self.waiting_tombstones).extend(kept);
-    }
-
-    /// Removes the key if its newest version is still the tombstone `version` and hides no record. Returns `false` if a
-    /// snapshot still needs an older version of the key.
-    fn drop_tombstone(
-        &self,
-        writer: &mut Writer,
-        key: &[u8],
-        version: Version,
-        floor: Seq,
-    ) -> bool {
-        let entry = self.index.entry(key);
-        let Some(entry) =
-            entry.filter(|entry| entry.version().seq == version.seq && entry.stale == 0)
-        else {
-            return true;
-        };
-        if version.seq > floor {
-            return false;
-        }
-        self.index.remove(key, || self.positions());
-        self.release_record(writer, &entry.version(), key.len());
-        writer.key_memory.change(key, Some(entry.version()), None);
-        true
     }
 }
 
@@ -491,7 +454,7 @@ struct CopyStep<'a, 'o> {
     victims: &'a [Arc<Segment>],
     victim: &'a Segment,
     bytes: &'a Bytes,
-    floor: Seq,
+    positions: Positions,
     ranges: BTreeMap<u32, u32>,
     output: &'o mut Option<Output>,
     plan: &'o mut Plan,
@@ -513,7 +476,7 @@ impl CopyStep<'_, '_> {
                 let version = Version::put(seq, segment, offset, value.len() as u32);
                 match self.shared.index.entry(key) {
                     Some(entry) if self.is_needed(&entry, &version) => {
-                        if entry.version() != version {
+                        if entry.version() != version && self.positions.open.last() >= Some(&seq) {
                             self.plan.pinned += placed.len;
                         }
                         self.copy(placed, key, version)
@@ -527,13 +490,8 @@ impl CopyStep<'_, '_> {
             Change::Delete { key } => {
                 let version = Version::tombstone(seq, segment, offset);
                 match self.shared.index.entry(key) {
-                    Some(entry) if entry.version() != version => Ok(()),
-                    None => Ok(()),
-                    Some(entry) if entry.stale == 0 && seq <= self.floor => {
-                        self.plan.spent.push((self.bytes.slice_ref(key), version));
-                        Ok(())
-                    }
-                    Some(_) => self.copy(placed, key, version),
+                    Some(entry) if entry.version() == version => self.copy(placed, key, version),
+                    _ => Ok(()),
                 }
             }
             Change::DeleteRange { .. } => match self.ranges.get(&offset) {
@@ -549,15 +507,12 @@ impl CopyStep<'_, '_> {
 
     /// Returns whether `version` is still needed: it is the newest version of its key, or a reader may see it.
     fn is_needed(&self, entry: &Entry, version: &Version) -> bool {
-        let mut at_floor = false;
+        let mut superseded_at = None;
         for kept in entry.versions() {
             if kept == *version {
-                return true;
+                return superseded_at.is_none_or(|until| self.positions.any_in(kept.seq, until));
             }
-            at_floor |= kept.seq <= self.floor;
-            if at_floor {
-                return false;
-            }
+            superseded_at = Some(kept.seq);
         }
         false
     }
@@ -589,18 +544,68 @@ mod tests {
     use crate::file::FileSystem;
     use crate::file::fault::FaultFs;
     use crate::kvs::{LogEngine, Options};
-    use crate::{Checkpoint, Engine};
+    use crate::{Batch, Checkpoint, Engine, KeyRange};
+
+    fn open(disk: &FaultFs, segment_bytes: u64) -> LogEngine {
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            segment_bytes,
+            ..Options::small()
+        };
+        LogEngine::open("/data".as_ref(), options).unwrap()
+    }
+
+    #[test]
+    fn missing_segment_file_does_not_block_compaction() {
+        let disk = FaultFs::new();
+        let engine = open(&disk, 100);
+        (0..10).for_each(|_| engine.put(b"key", &[7; 100]).unwrap());
+        // A large store closes the files of most segments.
+        let missing = Arc::clone(&engine.shared.segments.all()[1]);
+        missing.close_file(&engine.shared.options.files);
+        disk.remove(&missing.path).unwrap();
+        engine.maintain().unwrap_err();
+        engine.maintain().unwrap();
+        assert_eq!(engine.stats().segments, 2);
+        assert!(engine.damage().is_some());
+    }
+
+    #[test]
+    fn output_frees_the_space_of_keys_deleted_meanwhile() {
+        let disk = FaultFs::new();
+        let engine = open(&disk, 200_000);
+        engine.put(b"a", b"stays").unwrap();
+        (0..40).for_each(|number| engine.put(&[b'k', number % 20], &[7; 4000]).unwrap());
+        engine.put(b"next", &[7; 50_000]).unwrap();
+        let once = std::sync::Once::new();
+        let delete_once = |_| {
+            once.call_once(|| {
+                let deletion = engine.write(Batch::new().delete_range(KeyRange::prefix(b"k")));
+                deletion.unwrap();
+                // The index drops the deleted versions when their leaf is full.
+                (0..100).for_each(|_| engine.put(b"b", b"").unwrap());
+            });
+            true
+        };
+        assert!(engine.shared.compact(&delete_once).unwrap());
+        assert!(disk.used_bytes() < 210_000, "{}", disk.used_bytes());
+    }
+
+    #[test]
+    fn callback_can_stop_the_writing_of_hint_files() {
+        let disk = FaultFs::new();
+        let engine = open(&disk, 100);
+        (0..10).for_each(|number| engine.put(&[number], &[7; 100]).unwrap());
+        engine.shared.maintain(false, &|_| false).unwrap();
+        let segments = engine.shared.segments.all();
+        assert!(!disk.exists(&hint_path(&segments[5].path)).unwrap());
+    }
 
     #[test]
     fn checkpoint_waits_for_only_one_round_of_compaction() {
         let disk = FaultFs::new();
-        let options = Options {
-            files: Arc::new(disk.clone()),
-            background: false,
-            segment_bytes: 100,
-            ..Options::small()
-        };
-        let engine = LogEngine::open("/data".as_ref(), options).unwrap();
+        let engine = open(&disk, 100);
         // One round takes at most 64 segments.
         (0..100).for_each(|_| engine.put(b"key", &[7; 100]).unwrap());
         let shared = &engine.shared;

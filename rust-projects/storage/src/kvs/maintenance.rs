@@ -23,7 +23,7 @@ const RETRY: Duration = Duration::from_secs(1);
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
 
-/// A signal that wakes the background thread.
+/// A signal that wakes the background threads.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     stop: AtomicBool,
@@ -46,64 +46,95 @@ impl Signal {
         }
     }
 
-    /// Asks the background thread to sync.
+    /// Asks the sync thread to sync.
     pub(super) fn write_behind(&self) {
         self.raise(&self.behind);
     }
 
-    /// Waits until the background thread has work to do or must stop, but at most for `time`.
-    fn wait(&self, time: Duration) {
-        let is_idle = || !self.is_stopping() && !self.behind.load(Ordering::Acquire);
+    /// Waits until `flag` is set, but at most for `time`. Returns `false` as soon as the thread must stop.
+    fn wait_for(&self, flag: &AtomicBool, time: Duration) -> bool {
+        let is_idle = || !self.is_stopping() && !flag.load(Ordering::Acquire);
         let guard = lock(&self.mutex);
         let _guard = self
             .changed
             .wait_timeout_while(guard, time, |()| is_idle())
             .unwrap_or_else(PoisonError::into_inner);
+        !self.is_stopping()
+    }
+
+    /// Waits for `time`. Returns `false` as soon as the thread must stop.
+    fn pause(&self, time: Duration) -> bool {
+        self.wait_for(&self.stop, time)
     }
 }
 
-/// The background thread of an engine.
+/// The background threads of an engine. Dropping this value ends the threads and waits for them.
 #[derive(Debug)]
 pub(super) struct Background {
     shared: Arc<EngineInner>,
-    thread: JoinHandle<()>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 impl Background {
     pub(super) fn start(shared: &Arc<EngineInner>) -> Result<Self> {
-        let thread = std::thread::Builder::new()
-            .name("kvs-maintenance".into())
-            .spawn({
-                let shared = Arc::clone(shared);
-                move || run(&shared)
-            })
-            .map_err(|source| Error::io("start a thread for", &shared.dir, source))?;
-        Ok(Self {
+        let mut background = Self {
             shared: Arc::clone(shared),
-            thread,
-        })
+            threads: Vec::new(),
+        };
+        background.spawn("kvs-maintenance", run)?;
+        // Syncs have their own thread: on a slow disk, they and compaction would delay each other without a limit.
+        if shared.options.sync != SyncPolicy::Always {
+            background.spawn("kvs-sync", run_syncs)?;
+        }
+        Ok(background)
     }
 
-    /// Ends the thread and waits for it.
-    pub(super) fn stop(self) {
+    fn spawn(&mut self, name: &str, work: fn(&EngineInner)) -> Result<()> {
+        let shared = Arc::clone(&self.shared);
+        let thread = std::thread::Builder::new()
+            .name(name.into())
+            .spawn(move || work(&shared))
+            .map_err(|source| Error::io("start a thread for", &self.shared.dir, source))?;
+        self.threads.push(thread);
+        Ok(())
+    }
+}
+
+impl Drop for Background {
+    fn drop(&mut self) {
         let signal = &self.shared.signal;
         signal.raise(&signal.stop);
-        // The panic hook has already reported a panic of the thread.
-        let _ = self.thread.join();
+        for thread in self.threads.drain(..) {
+            // The panic hook has already reported a panic of the thread.
+            let _ = thread.join();
+        }
+    }
+}
+
+/// Syncs at the interval of [`SyncPolicy::Interval`], and when a writer asks for it.
+fn run_syncs(shared: &EngineInner) {
+    let interval = match shared.options.sync {
+        // An interval of zero would keep a core busy.
+        SyncPolicy::Interval(interval) => interval.max(Duration::from_millis(1)),
+        SyncPolicy::Always | SyncPolicy::Never => Duration::MAX,
+    };
+    let (signal, mut synced) = (&shared.signal, Instant::now());
+    while signal.wait_for(&signal.behind, interval.saturating_sub(synced.elapsed())) {
+        if synced.elapsed() >= interval {
+            synced = Instant::now();
+            // A failure poisons the engine; callers see the error on their next write.
+            let _ = shared.commit(true);
+        } else if signal.behind.swap(false, Ordering::AcqRel) {
+            shared.sync_behind();
+        }
     }
 }
 
 fn run(shared: &EngineInner) {
-    let synced = Cell::new(Instant::now());
-    let tick = match shared.options.sync {
-        SyncPolicy::Interval(interval) => interval.min(TICK),
-        SyncPolicy::Always | SyncPolicy::Never => TICK,
-    };
     let mut rest_until = Instant::now();
     let (mut scrubber, mut next_scrub) = (Scrubber::new(), Instant::now() + scrub::STEP_PAUSE);
     let (mut busy_at, mut busy_end) = (Instant::now(), 0);
-    while shared.pause(tick) {
-        shared.sync_if_due(&synced);
+    while shared.signal.pause(TICK) {
         if Instant::now() < rest_until {
             continue;
         }
@@ -111,7 +142,7 @@ fn run(shared: &EngineInner) {
         if end.abs_diff(busy_end) >= IDLE_BYTES {
             (busy_at, busy_end) = (Instant::now(), end);
         }
-        let pace = Pacer::new(shared, &synced);
+        let pace = Pacer::new(shared);
         // On a full disk or a damaged file the work is tried again later. Until it succeeds, `Stats::maintenance_error`
         // has the reason.
         let outcome = shared.maintain(busy_at.elapsed() >= IDLE_TIME, &|bytes| pace.spend(bytes));
@@ -133,23 +164,19 @@ struct Pacer<'a> {
     due: Cell<Duration>,
     /// The last result of [`Pacer::is_urgent`], and the value of `due` until which it is used.
     urgent: Cell<(bool, Duration)>,
-    /// Time of the last sync for [`SyncPolicy::Interval`]. A compaction can take much longer than the interval.
-    synced: &'a Cell<Instant>,
 }
 
 impl<'a> Pacer<'a> {
-    fn new(shared: &'a EngineInner, synced: &'a Cell<Instant>) -> Self {
+    fn new(shared: &'a EngineInner) -> Self {
         Self {
             shared,
             began: Instant::now(),
             due: Cell::new(Duration::ZERO),
             urgent: Cell::default(),
-            synced,
         }
     }
 
     fn spend(&self, bytes: u64) -> bool {
-        self.shared.sync_if_due(self.synced);
         let rate = self.shared.options.compaction_bytes_per_second.max(1);
         // A look at all segments of a large store takes much longer than copying a small frame.
         if self.due.get() >= self.urgent.get().1 {
@@ -167,7 +194,7 @@ impl<'a> Pacer<'a> {
         if ahead < Duration::from_millis(2) || !self.shared.reserve.is_held() {
             return !self.shared.signal.is_stopping();
         }
-        self.shared.pause(ahead)
+        self.shared.signal.pause(ahead)
     }
 
     /// Returns whether more than half of all bytes are garbage, so that the normal rate is too low.
@@ -180,41 +207,11 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
-    /// Syncs if the policy is [`SyncPolicy::Interval`] and the interval has passed since `synced`.
-    fn sync_if_due(&self, synced: &Cell<Instant>) {
-        if let SyncPolicy::Interval(interval) = self.options.sync
-            && synced.get().elapsed() >= interval
-        {
-            synced.set(Instant::now());
-            // A failure poisons the engine; callers see the error on their next write.
-            let _ = self.commit(true);
-        }
-    }
-
-    /// Waits for `time`, and syncs when requested. Returns `false` when the thread must stop.
-    fn pause(&self, time: Duration) -> bool {
-        let until = Instant::now() + time;
-        loop {
-            let left = until.saturating_duration_since(Instant::now());
-            self.signal.wait(left);
-            if self.signal.is_stopping() {
-                return false;
-            }
-            if self.signal.behind.swap(false, Ordering::AcqRel) {
-                self.sync_behind();
-            } else if left.is_zero() || Instant::now() >= until {
-                return true;
-            }
-        }
-    }
-
     /// Does all background work that is due: allocates the disk-space reserve, writes the hint files of sealed
     /// segments, and compacts until there is little garbage. `pace` limits the speed of compaction.
     pub(super) fn maintain(&self, is_idle: bool, pace: super::compaction::Pace<'_>) -> Result<()> {
         let _ = self.resize_reserve();
-        let waiting = std::mem::take(&mut *lock(&self.waiting_tombstones));
-        self.retry_tombstones(&waiting);
-        self.write_hints()?;
+        self.write_hints(pace)?;
         // If the disk is too full for a new segment, compaction of the other segments must still run.
         let ended = self.end_wasteful_segment(is_idle);
         while self.compact(pace)? {}
@@ -222,7 +219,7 @@ impl EngineInner {
         ended
     }
 
-    fn write_hints(&self) -> Result<()> {
+    fn write_hints(&self, pace: super::compaction::Pace<'_>) -> Result<()> {
         let active = lock(&self.writer).active.id();
         for segment in self.segments.all().iter() {
             // Hint files are optional, so they wait until the disk has enough free space again.
@@ -233,6 +230,9 @@ impl EngineInner {
             if !hinted && segment.is_sealed() && segment.id() != active {
                 if segment.is_damaged() {
                     continue;
+                }
+                if !pace(0) {
+                    break;
                 }
                 let _housekeeping = lock(&self.housekeeping);
                 let files = &*self.options.files;
@@ -297,17 +297,22 @@ mod tests {
     }
 
     #[test]
-    fn interval_sync_continues_during_compaction() {
+    fn interval_sync_continues_while_compaction_waits() {
         let options = Options {
             files: Arc::new(FaultFs::new()),
-            background: false,
             ..Options::default().with_sync(SyncPolicy::Interval(Duration::ZERO))
         };
         let engine = LogEngine::open(Path::new("/data"), options).unwrap();
-        engine.put(b"key", b"value").unwrap();
-        assert_eq!(engine.stats().syncs, 0);
-        assert!(Pacer::new(&engine.shared, &Cell::new(Instant::now())).spend(1));
-        assert_eq!(engine.stats().syncs, 1);
+        // A checkpoint holds this lock while it copies segments.
+        let _housekeeping = lock(&engine.shared.housekeeping);
+        let deadline = Instant::now() + Duration::from_secs(30);
+        for syncs in 1..=3 {
+            engine.put(b"key", b"value").unwrap();
+            while engine.stats().syncs < syncs {
+                assert!(Instant::now() < deadline, "nothing was synced");
+                std::thread::sleep(Duration::from_millis(1));
+            }
+        }
     }
 
     #[test]

@@ -315,7 +315,6 @@ fn share(
         rotation: Mutex::new(()),
         housekeeping: Mutex::new(None),
         checkpointing: Mutex::new(()),
-        waiting_tombstones: Mutex::new(Vec::new()),
         next_segment: AtomicU32::new(recovered.next_segment),
         applied: AtomicU64::new(recovered.seq),
         visible: AtomicU64::new(recovered.seq),
@@ -377,9 +376,7 @@ struct Closer {
 
 impl Closer {
     fn close(&self) -> Result<()> {
-        if let Some(background) = lock(&self.background).take() {
-            background.stop();
-        }
+        drop(lock(&self.background).take());
         let shared = &self.shared;
         if shared.poison.get().is_some() {
             return shared.check_poison();

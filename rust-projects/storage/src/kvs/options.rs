@@ -29,7 +29,7 @@ pub struct Options {
     /// from its file once. Values longer than 16 KiB are not cached. The tables that locate the blocks take additional
     /// memory: 0.2 % of the size of the data.
     pub cache_bytes: usize,
-    /// True to sync, compact and write hint files in a background thread; if false, call
+    /// True to sync, compact and write hint files in background threads; if false, call
     /// [`super::LogEngine::maintain`].
     pub background: bool,
     /// Limits on keys, values and batches.

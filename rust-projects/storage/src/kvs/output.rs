@@ -135,6 +135,9 @@ impl Output {
             self.start,
         );
         segment.seal(self.seq)?;
+        // Keys may have been overwritten or deleted since the space for their records was allocated.
+        segment.allocated.store(self.capacity, Ordering::Relaxed);
+        segment.free_unused_space();
         // This also checks that the whole segment can be read, before compaction removes the segments from which its
         // records were copied.
         let hinted = write_hint(&*self.files, &segment, &self.reserve)?;

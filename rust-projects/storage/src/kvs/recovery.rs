@@ -294,6 +294,7 @@ impl<'a> Merge<'a> {
         let mut key_memory = KeyMemory::default();
         let mut push = |key, version, stale| {
             key_memory.change(key, None, Some(version));
+            key_memory.add_stale(key, stale);
             builder.push(key, version, stale);
         };
         let mut live: HashMap<u32, i64> = HashMap::new();

@@ -4,8 +4,6 @@ use std::io::ErrorKind;
 use std::ops::Bound;
 use std::time::{Duration, Instant};
 
-use rustix::io::Errno;
-
 use super::read::Scan;
 use super::segment::Segment;
 use super::shared::{EngineInner, lock};
@@ -66,15 +64,11 @@ impl Scrubber {
     }
 }
 
-/// Turns a failed read into [`Error::Corrupt`] if the sector is unreadable (EIO), or if the file is too short.
+/// Turns an error into [`Error::Corrupt`] if a file cannot be read, or does not exist.
 fn unreadable_as_damage(error: Error, offset: u32) -> Error {
     match &error {
-        Error::Io {
-            op: "read",
-            path,
-            source,
-        } if Errno::from_io_error(source) == Some(Errno::IO)
-            || source.kind() == ErrorKind::UnexpectedEof =>
+        Error::Io { op, path, source }
+            if *op == "read" || (*op == "open" && source.kind() == ErrorKind::NotFound) =>
         {
             Error::corrupt(path, offset.into(), format!("cannot read it: {source}"))
         }

@@ -57,9 +57,9 @@ pub(super) struct Segment {
     pub(super) sealed: AtomicBool,
     /// True if the segment's hint file was written, or is not needed.
     pub(super) hinted: AtomicBool,
-    /// Position of the oldest snapshot for which compaction had to keep superseded records in this segment; `None` if
-    /// it kept no such records.
-    pub(super) pinned_by: Mutex<Option<Seq>>,
+    /// If compaction had to keep superseded records in this segment for snapshots: the position of the oldest snapshot,
+    /// and the total length of these records in bytes.
+    pub(super) pinned: OnceLock<(Seq, u64)>,
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
     /// Blocks of this segment in the cache; set by the first read through the cache.
@@ -109,7 +109,7 @@ impl Segment {
             live: AtomicI64::new(0),
             sealed: AtomicBool::new(false),
             hinted: AtomicBool::new(false),
-            pinned_by: Mutex::new(None),
+            pinned: OnceLock::new(),
             damaged_at: Mutex::new(None),
             blocks: OnceLock::new(),
         }

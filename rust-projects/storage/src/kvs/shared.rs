@@ -6,8 +6,6 @@ use std::path::PathBuf;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError};
 
-use bytes::Bytes;
-
 use super::apply::WriteInput;
 use super::cache::Cache;
 use super::compaction::Replaced;
@@ -50,7 +48,7 @@ pub(super) struct EngineInner {
     pub(super) writer: Mutex<Writer>,
     pub(super) committer: Mutex<Committer>,
     pub(super) group: Group,
-    /// Wakes the background thread.
+    /// Wakes the background threads.
     pub(super) signal: Signal,
     /// Held during each sync of a segment. Linux reports a failed sync only once per open file: of two concurrent
     /// syncs, the second would succeed and treat lost data as durable (S1 in `docs/security.md`).
@@ -63,8 +61,6 @@ pub(super) struct EngineInner {
     /// Held by a checkpoint, also while it waits for `housekeeping`. That mutex is unfair: continuous compaction would
     /// take it again and again.
     pub(super) checkpointing: Mutex<()>,
-    /// Tombstones that no longer hide a record on disk but that an open snapshot needs.
-    pub(super) waiting_tombstones: Mutex<Vec<(Bytes, Version)>>,
     /// Error of the last round of background work; `None` if it succeeded.
     pub(super) maintenance_error: Mutex<Option<String>>,
     /// The latest damage that background work has found.
@@ -134,11 +130,26 @@ pub(super) struct KeyMemory {
     pub(super) live: u64,
     /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all its values.
     pub(super) deleted: u64,
+    /// Bytes of the superseded puts in all hint files. They take memory only while the engine is opened.
+    pub(super) stale: u64,
 }
 
 impl KeyMemory {
     /// Approximate memory of an index entry in addition to its key, in bytes.
     const ENTRY_BYTES: u64 = 60;
+    /// Approximate length of a record in a hint file in addition to its key, in bytes.
+    const HINT_BYTES: u64 = 12;
+
+    /// Counts superseded puts of `key`.
+    pub(super) fn add_stale(&mut self, key: &[u8], puts: u32) {
+        self.stale += (Self::HINT_BYTES + key.len() as u64) * u64::from(puts);
+    }
+
+    /// Stops counting one superseded put of `key`.
+    pub(super) fn remove_stale(&mut self, key: &[u8]) {
+        let bytes = Self::HINT_BYTES + key.len() as u64;
+        self.stale = self.stale.saturating_sub(bytes);
+    }
 
     /// Counts a change of the newest version of `key`. `None` means that the key is not in the index.
     pub(super) fn change(&mut self, key: &[u8], old: Option<Version>, new: Option<Version>) {

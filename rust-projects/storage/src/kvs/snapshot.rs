@@ -36,15 +36,6 @@ impl Registry {
         }
     }
 
-    /// Returns the lowest position at which a reader reads or may start to read. `visible` returns the position at
-    /// which a new reader starts; it is called under the lock.
-    pub(super) fn floor(&self, visible: impl FnOnce() -> Seq) -> Seq {
-        let open = lock(&self.open);
-        let visible = visible();
-        open.first_key_value()
-            .map_or(visible, |(&oldest, _)| oldest.min(visible))
-    }
-
     /// Returns all positions at which readers read or may start to read. `visible` returns the position at which a new
     /// reader starts; it is called under the lock.
     pub(super) fn positions(&self, visible: impl FnOnce() -> Seq) -> Positions {

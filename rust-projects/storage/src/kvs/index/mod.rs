@@ -23,7 +23,7 @@
 //! # Limits
 //!
 //! It supports one writer at a time, which the engine's writer lock ensures. Nodes that become small are not
-//! rebalanced: they are merged with their right neighbour, or removed when empty.
+//! rebalanced: they are merged with a neighbour, or removed when empty.
 //!
 //! # How a split stays invisible
 //!
@@ -55,6 +55,8 @@ const MID_MAX: usize = 128;
 /// Minimum number of keys at which a full leaf is split. A full leaf with fewer keys is replaced by a compact copy.
 const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 
+/// Maximum length in bytes of a removed key that stays in memory until its leaf is full.
+const MAX_KEPT_KEY: usize = 256;
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has eight fast slots
 /// for this per thread.
 pub(super) const WARM: usize = 4;
@@ -247,12 +249,15 @@ impl Index {
         let removed = self.with_leaf(key, |leaf| {
             leaf.remove(key, fingerprint(key)).then(|| leaf.len())
         });
+        if removed.is_some() && key.len() > MAX_KEPT_KEY {
+            self.make_room(key, &positions);
+        }
         if removed.is_some_and(|left| left <= LEAF_MAX / 2) {
             self.shrink(key, &positions);
         }
     }
 
-    /// Replaces the full leaf of `key` by a compact copy, or by two leaves.
+    /// Replaces the leaf of `key` by a compact copy, or by two leaves.
     fn make_room(&self, key: &[u8], positions: &dyn Fn() -> Positions) {
         let top = self.top.load();
         let mid_at = top.child_for(key);
@@ -287,7 +292,7 @@ impl Index {
         self.top.store(Arc::new(top.splice(mid_at, 1, &cells)));
     }
 
-    /// Removes the leaf of `key` if it is empty, or merges it with its right neighbour if both are small.
+    /// Removes the leaf of `key` if it is empty, or merges it with a neighbour if both are small.
     fn shrink(&self, key: &[u8], positions: &dyn Fn() -> Positions) {
         let top = self.top.load();
         let mid_at = top.child_for(key);
@@ -303,14 +308,13 @@ impl Index {
         if leaf.len() == 0 && top.children.len() > 1 {
             return self.top.store(Arc::new(top.splice(mid_at, 1, &[])));
         }
-        let Some(right) = mid.children.get(leaf_at + 1) else {
-            return;
-        };
-        let right = right.load();
-        if leaf.len() + right.len() <= LEAF_MAX / 2 {
-            let joined = leaf.sorted().joined(&right.sorted(), &positions());
-            let child = (mid.bound(leaf_at).into(), Arc::new(joined));
-            replace(mid.splice(leaf_at, 2, &[child]));
+        for right_at in leaf_at.max(1)..mid.children.len().min(leaf_at + 2) {
+            let [left, right] = [right_at - 1, right_at].map(|at| mid.children[at].load());
+            if left.len() + right.len() <= LEAF_MAX / 2 {
+                let joined = left.sorted().joined(&right.sorted(), &positions());
+                let child = (mid.bound(right_at - 1).into(), Arc::new(joined));
+                return replace(mid.splice(right_at - 1, 2, &[child]));
+            }
         }
     }
 }
@@ -413,6 +417,31 @@ mod tests {
     }
 
     #[test]
+    fn leaves_are_merged_if_keys_are_removed_in_order() {
+        let index = Index::default();
+        (1..=5000_u64).for_each(|number| put(&index, &number.to_be_bytes(), number));
+        for number in (1..=5000_u64).filter(|number| number % 50 != 0) {
+            index.remove(&number.to_be_bytes(), nobody_before(5000));
+        }
+        let top = index.top.load();
+        let leaves = top.children.iter().map(|mid| mid.load().children.len());
+        assert!(leaves.sum::<usize>() <= 5);
+        assert_eq!(all_forward(&index, 5000).len(), 100);
+    }
+
+    #[test]
+    fn memory_of_a_removed_long_key_is_freed() {
+        let index = Index::default();
+        let long = "long".repeat(1000);
+        put(&index, b"short", 1);
+        put(&index, long.as_bytes(), 2);
+        let is_stored = || index.with_leaf(b"short", |leaf| format!("{leaf:?}").contains(&long));
+        assert!(is_stored());
+        index.remove(long.as_bytes(), nobody_before(2));
+        assert!(!is_stored());
+    }
+
+    #[test]
     fn version_is_kept_while_a_reader_can_see_it() {
         let index = Index::default();
         let seen = |at| index.get(b"k", || at).map(|version| version.seq);
@@ -430,7 +459,7 @@ mod tests {
         expected.reverse();
         let kept_seqs: Vec<Seq> = kept.versions().map(|version| version.seq).collect();
         assert_eq!(kept_seqs, expected);
-        assert_eq!(kept.stale, 99);
+        assert_eq!(index.forget_stale(b"k").unwrap().0, 98);
         assert_eq!(
             [seen(4), seen(5), seen(20), seen(95), seen(200)],
             [None, Some(5), Some(20), Some(95), Some(100)]
@@ -464,7 +493,7 @@ mod tests {
         let seqs: Vec<Seq> = seqs.versions().map(|version| version.seq).collect();
         assert_eq!(seqs, [4, 3]);
         assert_eq!(index.get(b"k", || 4), Some(Version::put(4, 1, 2, 1)));
-        assert_eq!(index.entry(b"k").unwrap().stale, 2);
+        assert_eq!(index.forget_stale(b"k").unwrap().0, 1);
     }
 
     /// Returns the result of a read at position `seq`, if all batches up to position `settled` are in their segment

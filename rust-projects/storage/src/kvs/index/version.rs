@@ -147,18 +147,11 @@ pub(crate) enum Found {
 pub(crate) struct Entry {
     newest: Version,
     older: Vec<Version>,
-    /// Number of superseded put records of this key that are still on disk. A tombstone can be dropped only when this
-    /// number is 0.
-    pub(crate) stale: u32,
 }
 
 impl Entry {
-    pub(super) fn new(newest: Version, older: Vec<Version>, stale: u32) -> Self {
-        Self {
-            newest,
-            older,
-            stale,
-        }
+    pub(super) fn new(newest: Version, older: Vec<Version>) -> Self {
+        Self { newest, older }
     }
 
     /// Returns the newest version of the key.
@@ -183,7 +176,7 @@ pub(crate) struct Positions {
 
 impl Positions {
     /// Returns whether a current or future reader can use a sequence number in `from..until`.
-    pub(super) fn any_in(&self, from: Seq, until: Seq) -> bool {
+    pub(crate) fn any_in(&self, from: Seq, until: Seq) -> bool {
         let first = self.open.partition_point(|&seq| seq < from);
         until > self.visible || self.open.get(first).is_some_and(|&seq| seq < until)
     }

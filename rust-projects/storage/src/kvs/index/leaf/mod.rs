@@ -287,6 +287,7 @@ impl Leaf {
         Version::of_words([self.word(record.0), place, self.word(record.0 + 2)])
     }
 
+    /// Returns the number of superseded put records of the key on disk. A tombstone can be dropped only when it is 0.
     fn stale(&self, record: At) -> u32 {
         self.word(record.0 + 2) as u32
     }
@@ -322,7 +323,7 @@ impl Leaf {
     pub(super) fn entry(&self, record: At) -> Entry {
         let mut versions = self.chain(record).map(|record| self.version(record));
         let newest = versions.next().expect("every key has a newest version");
-        Entry::new(newest, versions.collect(), self.stale(record))
+        Entry::new(newest, versions.collect())
     }
 }
 
