@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use super::hint::write_hint;
 use super::scrub::{self, Scrubber};
+use super::segment::Segment;
 use super::shared::{EngineInner, lock};
 use crate::{Error, Result, SyncPolicy};
 
@@ -16,6 +17,8 @@ const TICK: Duration = Duration::from_millis(100);
 /// Factor by which compaction may exceed its configured rate while more than half of all bytes are garbage. Without a
 /// limit, copying one segment delayed writers by a third of a second.
 const HURRY: u64 = 4;
+/// Compaction has a speed limit at least as long as the garbage would fit into this number of segments.
+const BACKLOG_SEGMENTS: u64 = 8;
 /// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -156,14 +159,14 @@ fn run(shared: &EngineInner) {
     }
 }
 
-/// A limit for the speed of compaction: the configured rate, or [`HURRY`] times as much.
+/// A limit for the speed of compaction.
 struct Pacer<'a> {
     shared: &'a EngineInner,
     began: Instant,
     /// Time from `began` until compaction may continue without exceeding the configured rate.
     due: Cell<Duration>,
-    /// The last result of [`Pacer::is_urgent`], and the value of `due` until which it is used.
-    urgent: Cell<(bool, Duration)>,
+    /// The last result of [`Pacer::current_rate`], and the value of `due` until which it is used.
+    rate: Cell<(u64, Duration)>,
 }
 
 impl<'a> Pacer<'a> {
@@ -172,17 +175,16 @@ impl<'a> Pacer<'a> {
             shared,
             began: Instant::now(),
             due: Cell::new(Duration::ZERO),
-            urgent: Cell::default(),
+            rate: Cell::default(),
         }
     }
 
     fn spend(&self, bytes: u64) -> bool {
-        let rate = self.shared.options.compaction_bytes_per_second.max(1);
         // A look at all segments of a large store takes much longer than copying a small frame.
-        if self.due.get() >= self.urgent.get().1 {
-            self.urgent.set((self.is_urgent(), self.due.get() + TICK));
+        if self.due.get() >= self.rate.get().1 {
+            self.rate.set((self.current_rate(), self.due.get() + TICK));
         }
-        let rate = rate * if self.urgent.get().0 { HURRY } else { 1 };
+        let (rate, _) = self.rate.get();
         let now = self.began.elapsed();
         // If compaction was slower than the rate, for example because the disk was busy, it must not run faster
         // afterwards to make up for the lost time.
@@ -197,12 +199,22 @@ impl<'a> Pacer<'a> {
         self.shared.signal.pause(ahead)
     }
 
-    /// Returns whether more than half of all bytes are garbage, so that the normal rate is too low.
-    fn is_urgent(&self) -> bool {
-        let all = self.shared.segments.all();
-        let size: u64 = all.iter().map(|segment| segment.size()).sum();
-        let garbage: u64 = all.iter().map(|segment| segment.garbage()).sum();
-        garbage * 2 > size
+    /// Returns the allowed speed in bytes per second. There is no limit if compaction is so far behind the writers that
+    /// the garbage could fill the disk.
+    fn current_rate(&self) -> u64 {
+        let (options, segments) = (&self.shared.options, &self.shared.segments);
+        let (size, garbage) = (segments.sum(Segment::size), segments.sum(Segment::garbage));
+        let available = || options.files.space(&self.shared.dir).available;
+        let rate = options.compaction_bytes_per_second.max(1);
+        if garbage > BACKLOG_SEGMENTS * options.segment_bytes
+            && (garbage * 4 > size * 3 || garbage / 4 > available())
+        {
+            u64::MAX
+        } else if garbage * 2 > size {
+            rate * HURRY
+        } else {
+            rate
+        }
     }
 }
 
@@ -311,6 +323,32 @@ mod tests {
             while engine.stats().syncs < syncs {
                 assert!(Instant::now() < deadline, "nothing was synced");
                 std::thread::sleep(Duration::from_millis(1));
+            }
+        }
+    }
+
+    #[test]
+    fn compaction_has_no_speed_limit_if_it_is_far_behind() {
+        // Either nearly all bytes are garbage, or the disk is nearly full.
+        for (live, free_bytes) in [(0, None), (20, Some(4000))] {
+            let disk = FaultFs::new();
+            let options = |background| Options {
+                files: Arc::new(disk.clone()),
+                background,
+                segment_bytes: 1000,
+                compaction_bytes_per_second: 1,
+                ..Options::small()
+            };
+            let engine = LogEngine::open(Path::new("/data"), options(false)).unwrap();
+            (0..live).for_each(|number| engine.put(&[number], &[7; 800]).unwrap());
+            (0..40).for_each(|_| engine.put(b"key", &[7; 800]).unwrap());
+            engine.close().unwrap();
+            disk.set_capacity(free_bytes.map(|free| disk.used_bytes() + free));
+            let engine = LogEngine::open(Path::new("/data"), options(true)).unwrap();
+            let deadline = Instant::now() + Duration::from_secs(30);
+            while engine.stats().compacted_segments == 0 {
+                assert!(Instant::now() < deadline, "nothing was compacted");
+                std::thread::sleep(TICK / 10);
             }
         }
     }

@@ -23,7 +23,7 @@ pub struct Options {
     /// Compaction starts when this share of all bytes is garbage, in percent.
     pub garbage_percent: u64,
     /// Maximum speed of compaction, in bytes read and written per second. The limit is four times as high while more
-    /// than half of all bytes are garbage.
+    /// than half of all bytes are garbage. There is no limit while compaction is far behind the writers.
     pub compaction_bytes_per_second: u64,
     /// Memory for recently read blocks of segments, in bytes; 0 for none. If the working set fits, each block is read
     /// from its file once. Values longer than 16 KiB are not cached. The tables that locate the blocks take additional
