@@ -209,7 +209,7 @@ fn few_clients_without_the_password_run_in_one_round() {
     let mut send = |bytes: &[u8]| {
         others
             .iter_mut()
-            .for_each(|it| it.write_all(bytes).unwrap())
+            .for_each(|it| it.write_all(bytes).unwrap());
     };
     send(&requests.as_bytes()[..2048]);
     while stats.bytes_in.load(Ordering::Relaxed) < 2048 * CLIENTS as u64 {
