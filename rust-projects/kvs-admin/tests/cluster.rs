@@ -184,6 +184,17 @@ fn a_node_can_be_added_and_removed_before_it_ever_runs() {
 }
 
 #[test]
+fn member_is_unreachable_if_another_node_has_its_address() {
+    let place = Place::new(1);
+    let node = place.start(1, 1);
+    place.status(1);
+    let addr = place.peer_addr(1).to_string();
+    assert_code(&place.cluster(1, &["add", "2", "--peer-addr", &addr]), 0);
+    assert_eq!(place.status(1)["members"][1]["reachable"], false);
+    place.stop(node);
+}
+
+#[test]
 fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
     let place = Place::new(3);
     let nodes: Vec<_> = (1..=3).map(|id| place.start(id, 3)).collect();

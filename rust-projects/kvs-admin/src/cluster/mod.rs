@@ -237,7 +237,7 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     if let Some(leader) = leader.filter(|leader| leader.node != view.node) {
         let operator = asked.at(leader.peer_addr.clone());
         // If the leader does not answer, use the view of the node that was asked.
-        if let Ok(leaders) = operator.status().await {
+        if let Some(leaders) = status_of(&operator, leader.node, &view).await {
             (asked, view) = (operator, leaders);
         }
     }
@@ -245,9 +245,20 @@ async fn status(mut asked: Operator) -> Result<report::Status, Failure> {
     for member in &view.members {
         let own = match member.node == view.node {
             true => Some(view.clone()),
-            false => asked.at(member.peer_addr.clone()).status().await.ok(),
+            false => status_of(&asked.at(member.peer_addr.clone()), member.node, &view).await,
         };
         members.push(report::Member::new(&view, member, own.as_ref()));
     }
     Ok(report::Status::new(&view, asked.addr(), members))
+}
+
+/// Returns the status of the member `node` of the cluster that `view` describes. Returns `None` if the member does not answer, or if another
+/// node has taken over its address.
+async fn status_of(
+    operator: &Operator,
+    node: u64,
+    view: &pb::StatusReply,
+) -> Option<pb::StatusReply> {
+    let status = operator.status().await.ok()?;
+    (status.node == node && status.cluster == view.cluster).then_some(status)
 }
