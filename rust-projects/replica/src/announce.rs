@@ -28,11 +28,15 @@ impl Announcement {
 impl Replica {
     /// Returns the address and version that this server still has to announce. Returns `None` if the members already know both, or if the server was
     /// removed.
+    ///
+    /// A learner without a leader repeats its announcement. It sends no other message, so it could not learn otherwise that it was removed.
     fn unannounced(&self) -> Option<&Member> {
         let registry = self.machine.registry();
         let id = self.core.id();
         let own = self.settings.member.as_ref()?;
-        (registry.get(id) != Some(own) && registry.admits(id, own).is_ok()).then_some(own)
+        let is_cut_off = self.core.leader().is_none() && !self.core.configuration().1.is_voter(id);
+        ((is_cut_off || registry.get(id) != Some(own)) && registry.admits(id, own).is_ok())
+            .then_some(own)
     }
 
     pub(crate) fn announce_deadline(&self) -> Option<Time> {
