@@ -21,7 +21,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
 use tonic::metadata::MetadataMap;
 use tonic::transport::Channel;
-use tonic::{Request, Response, Status, Streaming};
+use tonic::{Code, Request, Response, Status, Streaming};
 
 use super::{keep_alive, snapshots};
 use crate::base::authentication::ProofError;
@@ -42,6 +42,8 @@ const FORWARDS: Limit = Limit {
     count: replica::WINDOW as usize,
     bytes: 64 << 20,
 };
+/// Only one report of used keys may wait for a peer. On a slow network, more reports would delay Raft's messages further and further.
+const REPORTS: Limit = Limit { count: 1, bytes: 0 };
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into a message, so requests are limited to 16 MiB and changes of TiKV's clients
@@ -72,14 +74,20 @@ pub(crate) struct Peers {
     election_timeout: Duration,
 }
 
-/// A message for a peer. If it is a client's forwarded request, it also holds a part of the quota for forwarded requests until it is passed
-/// to the stream.
-type Queued = (pb::Message, Option<Permit>);
+/// A message for a peer, and the quota that it uses.
+struct Queued {
+    message: pb::Message,
+    /// Held by a forwarded request until it is passed to the stream.
+    forward: Option<Permit>,
+    /// Held by a report of used keys until it leaves the stream's queue.
+    _report: Option<Permit>,
+}
 
 struct Link {
     address: String,
     queue: mpsc::Sender<Queued>,
     forwards: Quota,
+    reports: Quota,
     channel: Channel,
 }
 
@@ -140,6 +148,7 @@ impl Peers {
             address: address.to_owned(),
             queue,
             forwards: Quota::new(FORWARDS),
+            reports: Quota::new(REPORTS),
             channel,
         };
         self.links.insert(peer, link);
@@ -171,15 +180,24 @@ impl Peers {
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         let link = self.links.get(&to)?;
         let busy = busy(&message);
+        let _report = match message {
+            PeerMessage::UsedKeys(_) => Some(link.reports.try_enter(0)?),
+            _ => None,
+        };
         let message = convert::encode(&self.cluster, self.id, to, message);
-        let place = match &busy {
+        let forward = match &busy {
             None => None,
             Some(_) => match link.forwards.try_enter(message.encoded_len()) {
                 Some(place) => Some(place),
                 None => return busy,
             },
         };
-        if link.queue.try_send((message, place)).is_err() {
+        let queued = Queued {
+            message,
+            forward,
+            _report,
+        };
+        if link.queue.try_send(queued).is_err() {
             tracing::debug!(to, "dropped a message: the queue of the peer is full");
             return busy;
         }
@@ -246,12 +264,14 @@ async fn keep_sending(
     while let Some(first) = queue.recv().await {
         let (stream, receiver) = mpsc::channel(STREAM_QUEUE);
         let mut client = client(channel.clone());
-        let mut request = Request::new(ReceiverStream::new(receiver));
+        let messages = ReceiverStream::new(receiver).map(|queued: Queued| queued.message);
+        let mut request = Request::new(messages);
         *request.metadata_mut() = metadata.clone();
         let forward = async {
             let mut next = Some(first);
-            while let Some((message, _place)) = next {
-                if stream.send(message).await.is_err() {
+            while let Some(mut queued) = next {
+                let _forward = queued.forward.take();
+                if stream.send(queued).await.is_err() {
                     break;
                 }
                 next = queue.recv().await;
@@ -268,6 +288,8 @@ async fn keep_sending(
                     }
                     if status.metadata().contains_key(REMOVED) {
                         inbox.send(NodeRequest::Removed);
+                    } else if matches!(status.code(), Code::InvalidArgument | Code::PermissionDenied) && lines.lets_through("refused") {
+                        tracing::warn!(peer, why = status.message(), "the node at a peer's address refuses messages: check --peer and --peer-addr");
                     }
                 }
             }
@@ -610,6 +632,17 @@ mod tests {
         drop(current);
         peers.learn(&stored);
         assert_eq!(peers.links[&2].address, "127.0.0.1:2");
+    }
+
+    #[tokio::test]
+    async fn reports_of_used_keys_do_not_pile_up() {
+        let given = [(2, "127.0.0.1:2".to_owned())].into();
+        let peers = connect(NodeHandle::new().0, BTreeMap::new(), &given);
+        // No message leaves the queue during this test, because the test never yields to the runtime.
+        for _ in 0..10 {
+            peers.send(2, PeerMessage::UsedKeys(vec!["key".into()]));
+        }
+        assert_eq!(peers.links[&2].queue.capacity(), QUEUE - 1);
     }
 
     fn forward(attempt: u64, bytes: usize) -> PeerMessage {
