@@ -141,6 +141,44 @@ fn dead_node_is_replaced_without_losing_writes() {
 }
 
 #[test]
+fn learner_that_was_removed_while_it_was_stopped_exits() {
+    let place = place(2, 1);
+    let _first = place.start(1);
+    let admin = Admin::new(&place);
+    let mut learner = place.join(2, 1, &place.token_file(1), &[]);
+    assert_eq!(place.ask(2, &["SET", "key", "value"]), Reply::OK);
+    learner.terminate().unwrap();
+    admin.order(&place, 1, &Order::Remove(2)).unwrap();
+    learner.restart().unwrap();
+    assert_eq!(learner.wait().unwrap().code(), Some(NO_MEMBER));
+}
+
+#[test]
+fn node_warns_if_another_node_has_the_address_of_a_peer() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    let add = kvstore_raft::messages::Add {
+        node: 2,
+        peer_addr: place.peer_addr(1),
+        format: kvstore_raft::FORMAT.into(),
+        ..Default::default()
+    };
+    let admin = Admin::new(&place);
+    admin.order(&place, 1, &Order::Add(add)).unwrap();
+    place.logs(1, "reached node 1, but was meant for node 2");
+}
+
+#[test]
+fn only_member_of_a_cluster_warns_about_the_peer_option() {
+    let place = place(2, 1);
+    let mut node = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "key", "value"]), Reply::OK);
+    node.terminate().unwrap();
+    let _node = place.start_with(1, &[format!("--peer=2={}", place.peer_addr(2))]);
+    place.logs(1, "--peer does not add members");
+}
+
+#[test]
 fn node_follows_a_leader_that_joined_while_it_was_stopped() {
     let place = place(4, 3);
     let mut nodes = founders(&place);

@@ -84,6 +84,12 @@ impl Supervisor {
             config.segment_bytes,
             engine,
         )?;
+        // An operator may restore a backup on several nodes, and expect them to form one cluster.
+        if !config.peers.is_empty() && replica.core().configuration().1.members().eq([config.id]) {
+            tracing::warn!(
+                "this node is the only member of its cluster, and --peer does not add members: start the other nodes with empty data directories and --join"
+            );
+        }
         let (shared, inbox) = (self.shared.clone(), self.inbox.clone());
         let peers = Peers::connect(
             shared.clone(),
