@@ -19,8 +19,11 @@ use crate::data_dir::engines::StateDirs;
 
 /// Maximum number of chunks that are read before the consumer takes them.
 const QUEUE: usize = 2;
-/// Time without progress after which a transfer is aborted.
+/// Time without a chunk after which the receiver aborts a transfer.
 const STALLED: Duration = Duration::from_secs(30);
+/// Time for which the sender waits for the receiver's disk. If one sync takes longer, every transfer fails. HTTP/2 pings detect a dead receiver
+/// much earlier.
+const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time within which a peer must begin to send a requested snapshot.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -64,7 +67,7 @@ async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: S
             message: message.take(),
             data,
         };
-        match tokio::time::timeout(STALLED, stream.send(chunk)).await {
+        match tokio::time::timeout(DISK_TIMEOUT, stream.send(chunk)).await {
             Ok(Ok(())) => {}
             // The gRPC call has ended, and its result contains the reason.
             Ok(Err(_)) => break,
@@ -73,7 +76,7 @@ async fn feed(stream: mpsc::Sender<pb::Chunk>, message: pb::Message, snapshot: S
     }
     drop(stream);
     // The peer still has to sync the data to its disk.
-    tokio::time::sleep(STALLED).await;
+    tokio::time::sleep(DISK_TIMEOUT).await;
     Status::deadline_exceeded("the peer did not confirm the snapshot in time")
 }
 
