@@ -185,10 +185,9 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         incoming: Arc::new(incoming),
     };
     let mut ended = tokio::task::spawn_blocking(|| supervisor.run());
-    let (state, node) = (shared.clone(), inbox.clone());
+    let (state, node, dir) = (shared.clone(), inbox.clone(), config.data_dir);
     let clients = redis::serve(listener, state, node, guard, connections.clients, limits);
     services.spawn(clients);
-    let dir = config.data_dir;
     services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
