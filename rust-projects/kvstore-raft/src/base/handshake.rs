@@ -4,72 +4,35 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
-use std::task::Poll;
+use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use tokio::io::{AsyncRead, AsyncWrite};
-use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::{Code, Status};
 
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
-/// Maximum number of steps of a listener's handshakes before other tasks run.
-const MAX_STEPS: usize = 4;
 /// Minimum time between two identical log lines.
 const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// The TLS handshakes of one listener.
+/// Performs the TLS handshake as the server.
 ///
-/// A step of a handshake can take a millisecond of CPU time, and any program can start thousands of them at once. So the steps take turns, and
-/// other tasks run in between. Otherwise the leader could not send heartbeats for seconds.
-#[derive(Clone)]
-pub(crate) struct Handshakes {
+/// # Errors
+/// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].
+pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     acceptor: TlsAcceptor,
-    turns: Arc<Semaphore>,
-}
-
-impl Handshakes {
-    pub(crate) fn new(acceptor: TlsAcceptor) -> Self {
-        let turns = Arc::new(Semaphore::new(MAX_STEPS));
-        Self { acceptor, turns }
-    }
-
-    /// Performs the TLS handshake as the server.
-    ///
-    /// # Errors
-    /// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].
-    pub(crate) async fn accept<S: AsyncRead + AsyncWrite + Unpin>(
-        self,
-        stream: S,
-    ) -> io::Result<TlsStream<S>> {
-        let steps = async {
-            let mut handshake = self.acceptor.accept(stream);
-            loop {
-                let mut turn = self.turns.acquire().await.ok();
-                tokio::task::yield_now().await;
-                // Do one step, and wait for the client without the turn.
-                let step = std::future::poll_fn(|context| match turn.take() {
-                    Some(_turn) => Pin::new(&mut handshake).poll(context).map(Some),
-                    None => Poll::Ready(None),
-                });
-                if let Some(result) = step.await {
-                    return result;
-                }
-            }
-        };
-        let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, steps).await;
-        shaken.unwrap_or_else(|_| {
-            Err(io::Error::new(
-                io::ErrorKind::TimedOut,
-                "the handshake took longer than five seconds",
-            ))
-        })
-    }
+    stream: S,
+) -> io::Result<TlsStream<S>> {
+    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, acceptor.accept(stream)).await;
+    shaken.unwrap_or_else(|_| {
+        Err(io::Error::new(
+            io::ErrorKind::TimedOut,
+            "the handshake took longer than five seconds",
+        ))
+    })
 }
 
 /// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that the same line was logged recently.
@@ -155,38 +118,7 @@ impl LogRateLimiter {
 
 #[cfg(test)]
 mod tests {
-    use std::task::{Context, Waker};
-
-    use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadBuf, duplex};
-
     use super::*;
-    use crate::base::tls::Credentials;
-
-    #[tokio::test]
-    async fn other_tasks_run_during_a_burst_of_handshakes() {
-        let (credentials, (near, mut far)) = (Credentials::default(), duplex(1 << 16));
-        let host = "localhost".try_into().unwrap();
-        tokio::spawn(credentials.connector().connect(host, near));
-        let mut hello = Vec::with_capacity(1 << 16);
-        far.read_buf(&mut hello).await.unwrap();
-        let (handshakes, mut waiting) = (Handshakes::new(credentials.acceptor()), Vec::new());
-        for _ in 0..40 {
-            let (mut near, far) = duplex(1 << 16);
-            near.write_all(&hello).await.unwrap();
-            waiting.push(near);
-            tokio::spawn(handshakes.clone().accept(far));
-        }
-        while !waiting.is_empty() {
-            tokio::spawn(async {}).await.unwrap();
-            let before = waiting.len();
-            waiting.retain_mut(|near| {
-                let mut context = Context::from_waker(Waker::noop());
-                let reply = Pin::new(near).poll_read(&mut context, &mut ReadBuf::new(&mut [0]));
-                reply.is_pending()
-            });
-            assert!(before - waiting.len() <= 2 * MAX_STEPS);
-        }
-    }
 
     #[test]
     fn log_rate_limiter_drops_repeated_and_excess_lines() {

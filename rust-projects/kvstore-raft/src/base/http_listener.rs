@@ -24,7 +24,7 @@ use tower::ServiceExt;
 
 use super::authentication::{Authenticator, ProofError, Stream};
 use super::connections::{Connection, Socket, Table};
-use super::handshake::{self, Handshakes, LogRateLimiter};
+use super::handshake::{self, LogRateLimiter};
 use super::metrics::Metrics;
 use super::tls::{MEMBER_PROTOCOL, is_local};
 use super::{admin_client, request_memory};
@@ -70,7 +70,6 @@ impl Gate {
     /// Serves connections until the future is dropped. The extensions of each request contain its [`Connection`].
     pub(crate) async fn serve(self, listener: TcpListener) {
         let table = Table::new(self.max_connections);
-        let handshakes = Handshakes::new(self.authenticator.credentials.acceptor());
         let gate = Arc::new(self);
         let shared_streams = Arc::new(Semaphore::new(SHARED_STREAMS));
         let mut connections = JoinSet::new();
@@ -80,21 +79,16 @@ impl Gate {
                 now = checks.tick() => table.close_overdue(now),
                 (stream, from) = accept(&listener) => {
                     let socket = table.open(stream, from, Instant::now());
-                    connections.spawn(Arc::clone(&gate).serve_connection(socket, handshakes.clone(), Arc::clone(&shared_streams)));
+                    connections.spawn(Arc::clone(&gate).serve_connection(socket, Arc::clone(&shared_streams)));
                 }
             }
             while connections.try_join_next().is_some() {}
         }
     }
 
-    async fn serve_connection(
-        self: Arc<Self>,
-        socket: Socket,
-        handshakes: Handshakes,
-        shared_streams: Arc<Semaphore>,
-    ) {
+    async fn serve_connection(self: Arc<Self>, socket: Socket, shared_streams: Arc<Semaphore>) {
         let connection = Arc::clone(&socket.connection);
-        let Some(stream) = self.handshake(socket, handshakes, &connection).await else {
+        let Some(stream) = self.handshake(socket, &connection).await else {
             return;
         };
         let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
@@ -126,17 +120,12 @@ impl Gate {
     }
 
     /// Performs the TLS handshake and exchanges the proofs, if the connection needs them. Returns `None` if it is refused.
-    async fn handshake(
-        &self,
-        socket: Socket,
-        handshakes: Handshakes,
-        connection: &Connection,
-    ) -> Option<Box<dyn Stream>> {
+    async fn handshake(&self, socket: Socket, connection: &Connection) -> Option<Box<dyn Stream>> {
         let credentials = &self.authenticator.credentials;
         if socket.peek().await? != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        let stream = handshakes.accept(socket).await;
+        let stream = handshake::handshake(credentials.acceptor(), socket).await;
         let mut stream = stream
             .inspect_err(|error| handshake::refused(connection.from, error, &self.lines))
             .ok()?;

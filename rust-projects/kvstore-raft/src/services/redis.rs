@@ -25,7 +25,7 @@ use tokio::net::TcpListener;
 use wire::{Limits, Protocol, Reply};
 
 use crate::base::access::Guard;
-use crate::base::handshake::Handshakes;
+use crate::base::handshake::handshake;
 use crate::base::metrics::Consistency;
 use crate::node::cluster_state::Shared;
 use crate::node::request_queue::{self, ARGUMENT_OVERHEAD_BYTES, DataStatus, NodeHandle, Status};
@@ -82,8 +82,7 @@ pub(crate) async fn serve(
             resp_server::serve(listener, clients, plain, handler, pending()).await;
         }
         Some(acceptor) => {
-            let handshakes = Handshakes::new(acceptor);
-            let encrypted = move |socket| handshakes.clone().accept(socket);
+            let encrypted = move |socket| handshake(acceptor.clone(), socket);
             resp_server::serve(listener, clients, encrypted, handler, pending()).await;
         }
     }
