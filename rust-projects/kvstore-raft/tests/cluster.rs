@@ -273,3 +273,26 @@ fn clients_learn_the_new_leader_and_avoid_the_dead_one() {
     assert!(slots.contains(&format!("kv{alive}")), "{slots}");
     assert!(!slots.contains(&format!("kv{dead}")), "{slots}");
 }
+
+#[test]
+fn single_node_serves_clients_while_many_keys_expire() {
+    const KEYS: i64 = 10_000;
+    let place = place(1, 1);
+    let _node = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "0", "v"]), Reply::OK);
+    let mut client = connect(place.port(1));
+    until("a client sees that half of the keys are removed", || {
+        call(&mut client, &["MULTI"]);
+        for key in 0..KEYS {
+            call(&mut client, &["SET", &key.to_string(), "v", "PX", "1"]);
+        }
+        call(&mut client, &["EXEC"]);
+        loop {
+            match call(&mut client, &["DBSIZE"]) {
+                Reply::Integer(0) => return None,
+                Reply::Integer(keys) if keys < KEYS / 2 => return Some(()),
+                reply => assert!(matches!(reply, Reply::Integer(_)), "{reply:?}"),
+            }
+        }
+    });
+}

@@ -13,8 +13,9 @@ use crate::stream::{Decoder, Encoder, StreamError};
 
 /// Key-value pairs of a snapshot are written to the engine in batches of this many bytes. A larger pair gets a batch of its own.
 const BATCH_BYTES: usize = 1 << 20;
-/// Number of bytes of a snapshot that are written between two syncs of the engine. Regular syncs keep the last sync short.
-const SYNC_BYTES: usize = 64 << 20;
+/// Number of bytes of a snapshot that are written between two syncs of the engine. Each sync must be short even on a slow disk, because
+/// the sender aborts a transfer that makes no progress.
+const SYNC_BYTES: usize = 8 << 20;
 
 /// The complete state after a log entry. It does not change when later entries are applied.
 #[derive(Clone)]

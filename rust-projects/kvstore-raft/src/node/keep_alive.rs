@@ -63,7 +63,8 @@ pub(super) async fn send(
 }
 
 #[cfg(test)]
-mod tests {
+#[allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
+pub(super) mod tests {
     use std::sync::Arc;
 
     use tokio::net::TcpListener;
@@ -77,7 +78,7 @@ mod tests {
     use crate::node::request_queue::{NodeHandle, NodeRequest};
 
     /// Returns the state of a member of a cluster that node 1 leads in term 7.
-    fn member(node: NodeId) -> Shared {
+    pub(crate) fn member(node: NodeId) -> Shared {
         let mut state = ClusterState::default();
         (state.identity.node, state.identity.cluster) = (node, Some(1));
         (state.standing.term, state.standing.leader) = (7, Some(1));
@@ -86,14 +87,12 @@ mod tests {
         shared
     }
 
-    /// Neither node has a thread in this test, as if both threads were busy.
-    #[tokio::test(flavor = "multi_thread")]
-    async fn follower_learns_whether_the_leader_is_running() {
-        let (follower, (inbox, incoming)) = (member(2), NodeHandle::new());
-        let service = Service::new(follower.clone(), inbox.clone(), &Arc::default());
+    /// Serves `service` on a free port, and returns its address.
+    pub(crate) async fn listen(service: Service) -> String {
+        let authenticator = service.shared.look().authenticator.clone();
         let gate = Gate {
             routes: Routes::new(service.server()).into_axum_router(),
-            authenticator: follower.look().authenticator.clone(),
+            authenticator,
             blocks_tikv: false,
             has_only_pages: false,
             max_connections: 100,
@@ -102,8 +101,17 @@ mod tests {
             lines: Default::default(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-        let addresses = [(2, listener.local_addr().unwrap().to_string())].into();
+        let address = listener.local_addr().unwrap().to_string();
         tokio::spawn(gate.serve(listener));
+        address
+    }
+
+    /// Neither node has a thread in this test, as if both threads were busy.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn follower_learns_whether_the_leader_is_running() {
+        let (inbox, incoming) = NodeHandle::new();
+        let service = Service::new(member(2), inbox.clone(), &Arc::default());
+        let addresses = [(2, listen(service).await)].into();
         let timeout = Duration::from_millis(500);
         let leader =
             Peers::connect(member(1), NodeHandle::new().0, "", &addresses, timeout).unwrap();

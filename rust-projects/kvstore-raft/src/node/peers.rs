@@ -1,7 +1,7 @@
 //! Messages between nodes over gRPC. Each node sends its messages to a peer in one stream, which is opened again when it breaks.
 //!
 //! Raft tolerates lost messages, so the node stores nothing for an unreachable peer: it drops messages that do not fit into the peer's
-//! queue, and those that waited when a stream broke. A snapshot has a stream of its own (`snapshots`), and takes effect only when it has
+//! queue, and those that waited when a stream broke. A snapshot has a connection of its own (`snapshots`), and takes effect only when it has
 //! arrived completely.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,6 +16,7 @@ use raft::{Message, NodeId, Refused};
 use replica::{Answer, PeerMessage, Registry, Snapshot};
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::BoxStream;
@@ -42,6 +43,11 @@ const FORWARDS: Limit = Limit {
     count: replica::WINDOW as usize,
     bytes: 64 << 20,
 };
+/// Maximum number and size of the reports of used keys that wait for a peer. On a slow network, more of them would delay Raft's messages.
+const REPORTS: Limit = Limit {
+    count: 1,
+    bytes: 1 << 20,
+};
 /// Maximum number of messages that wait to be sent in one stream.
 const STREAM_QUEUE: usize = 64;
 /// Maximum size of a message. An entry of the log must fit into a message, so requests are limited to 16 MiB and changes of TiKV's clients
@@ -65,6 +71,8 @@ pub(crate) struct Peers {
     runtime: Handle,
     inbox: NodeHandle,
     links: BTreeMap<NodeId, Link>,
+    /// The task of the latest snapshot transfer to each peer. Dropping it cancels the transfer.
+    transfers: BTreeMap<NodeId, JoinSet<()>>,
     /// Peers whose address was set with `--peer`. This address is used instead of the one that the peer announces, for example to connect
     /// through a proxy.
     given: BTreeSet<NodeId>,
@@ -72,15 +80,16 @@ pub(crate) struct Peers {
     election_timeout: Duration,
 }
 
-/// A message for a peer. If it is a client's forwarded request, it also holds a part of the quota for forwarded requests until it is passed
-/// to the stream.
+/// A message for a peer. A forwarded request or a report of used keys also holds a part of its quota until the connection takes it.
 type Queued = (pb::Message, Option<Permit>);
 
 struct Link {
     address: String,
     queue: mpsc::Sender<Queued>,
     forwards: Quota,
-    channel: Channel,
+    reports: Quota,
+    /// A separate connection: while the peer writes a snapshot to its disk, the unread chunks block the connection.
+    snapshots: Channel,
 }
 
 impl Peers {
@@ -111,6 +120,7 @@ impl Peers {
             runtime: Handle::current(),
             inbox,
             links: BTreeMap::new(),
+            transfers: BTreeMap::new(),
             given: given.keys().copied().collect(),
             shared,
             election_timeout,
@@ -127,7 +137,7 @@ impl Peers {
         let channel = view.authenticator.channel(address)?;
         let (queue, receiver) = mpsc::channel(QUEUE);
         let (inbox, metadata) = (self.inbox.clone(), self.metadata.clone());
-        let messages = keep_sending(peer, channel.clone(), receiver, inbox, metadata);
+        let messages = keep_sending(peer, channel, receiver, inbox, metadata);
         let (separate, shared) = (view.authenticator.channel(address)?, self.shared.clone());
         let keep_alives = keep_alive::send(peer, separate, shared, self.election_timeout);
         tokio::spawn(async {
@@ -140,7 +150,8 @@ impl Peers {
             address: address.to_owned(),
             queue,
             forwards: Quota::new(FORWARDS),
-            channel,
+            reports: Quota::new(REPORTS),
+            snapshots: view.authenticator.channel(address)?,
         };
         self.links.insert(peer, link);
         Ok(())
@@ -150,6 +161,7 @@ impl Peers {
     /// the cluster's members.
     pub(crate) fn learn(&mut self, registry: &Registry) {
         self.links.retain(|&peer, _| !registry.is_removed(peer));
+        self.transfers.retain(|&peer, _| !registry.is_removed(peer));
         let addresses = self.shared.look().addresses(registry);
         for (peer, address) in addresses {
             let is_known = self
@@ -171,10 +183,15 @@ impl Peers {
     pub(crate) fn send(&self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         let link = self.links.get(&to)?;
         let busy = busy(&message);
+        let quota = match message {
+            PeerMessage::Forward { .. } => Some(&link.forwards),
+            PeerMessage::UsedKeys(_) => Some(&link.reports),
+            _ => None,
+        };
         let message = convert::encode(&self.cluster, self.id, to, message);
-        let place = match &busy {
+        let place = match quota {
             None => None,
-            Some(_) => match link.forwards.try_enter(message.encoded_len()) {
+            Some(quota) => match quota.try_enter(message.encoded_len()) {
                 Some(place) => Some(place),
                 None => return busy,
             },
@@ -187,20 +204,26 @@ impl Peers {
     }
 
     /// Sends a snapshot to a peer, and reports to the node's thread whether it was delivered.
+    ///
+    /// Cancels the previous transfer to this peer without a report. Raft would take that report for the result of the new transfer.
     pub(crate) fn send_snapshot(
-        &self,
+        &mut self,
         to: NodeId,
         message: PeerMessage,
         data: Option<Snapshot>,
         inbox: NodeHandle,
     ) {
-        let way = self.links.get(&to).map(|link| client(link.channel.clone()));
+        self.transfers.remove(&to);
+        let way = self
+            .links
+            .get(&to)
+            .map(|link| client(link.snapshots.clone()));
         let (Some(client), Some(data)) = (way, data) else {
             inbox.send(NodeRequest::SnapshotSent(to, false));
             return;
         };
         let message = convert::encode(&self.cluster, self.id, to, message);
-        self.runtime.spawn(async move {
+        let transfer = async move {
             let sent = snapshots::send(client, message, data).await;
             match &sent {
                 Ok(()) => tracing::info!(to, "a snapshot was sent"),
@@ -208,7 +231,14 @@ impl Peers {
             }
             let delivered = sent.is_ok();
             inbox.send(NodeRequest::SnapshotSent(to, delivered));
-        });
+        };
+        let task = self.transfers.entry(to).or_default();
+        task.spawn_on(transfer, &self.runtime);
+    }
+
+    /// Cancels all snapshot transfers without a report.
+    pub(crate) fn cancel_snapshots(&mut self) {
+        self.transfers.clear();
     }
 }
 
@@ -246,11 +276,12 @@ async fn keep_sending(
     while let Some(first) = queue.recv().await {
         let (stream, receiver) = mpsc::channel(STREAM_QUEUE);
         let mut client = client(channel.clone());
-        let mut request = Request::new(ReceiverStream::new(receiver));
+        let messages = ReceiverStream::new(receiver).map(|(message, _place): Queued| message);
+        let mut request = Request::new(messages);
         *request.metadata_mut() = metadata.clone();
         let forward = async {
             let mut next = Some(first);
-            while let Some((message, _place)) = next {
+            while let Some(message) = next {
                 if stream.send(message).await.is_err() {
                     break;
                 }
@@ -553,10 +584,14 @@ impl Peer for Service {
 }
 
 #[cfg(test)]
+#[allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 mod tests {
-    use replica::{Member, RequestId};
+    use replica::{Machine, Member, RequestId};
+    use storage::{Batch, Durability, MemoryEngine};
+    use test_support::DEADLINE;
 
     use super::*;
+    use crate::node::keep_alive::tests::{listen, member};
 
     fn connect(
         inbox: NodeHandle,
@@ -655,5 +690,87 @@ mod tests {
             None,
             "requests to unknown nodes are dropped"
         );
+    }
+
+    #[tokio::test]
+    async fn forwards_in_a_slow_stream_count_towards_the_quota() {
+        let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+        let given = [(2, silent.local_addr().unwrap().to_string())].into();
+        // With a token, the connection waits for the peer's proof, and takes no messages.
+        let mut peers =
+            Peers::connect(member(1), NodeHandle::new().0, "", &given, DEADLINE).unwrap();
+        let (count, bytes) = (10, 3500);
+        peers.links.get_mut(&2).unwrap().forwards = Quota::new(Limit { count, bytes });
+        let mut accepted = 0;
+        for number in 1..=8 {
+            let refusal = peers.send(2, forward(number, 1000));
+            accepted += usize::from(refusal.is_none());
+            tokio::task::yield_now().await;
+        }
+        assert_eq!(accepted, 3);
+    }
+
+    #[tokio::test]
+    async fn only_one_report_of_used_keys_waits_for_a_peer() {
+        let given = [(2, "127.0.0.1:2".to_owned())].into();
+        let peers = connect(NodeHandle::new().0, BTreeMap::new(), &given);
+        for _ in 0..3 {
+            peers.send(2, PeerMessage::UsedKeys(Vec::new()));
+        }
+        assert_eq!(peers.links[&2].queue.capacity(), QUEUE - 1);
+    }
+
+    /// Starts the transfer of a snapshot of 8 MiB to node 2.
+    fn send_snapshot(peers: &mut Peers, inbox: &NodeHandle) {
+        let (engine, mut batch) = (MemoryEngine::new(), Batch::new());
+        batch.put(&b"value"[..], vec![0; 8 << 20]);
+        engine.submit(&batch).unwrap();
+        engine.commit().unwrap();
+        let machine = Machine::open(Arc::new(engine), &raft::Configuration::of_voters([1, 2]));
+        let data = machine.unwrap().export().unwrap();
+        let envelope = raft::Envelope {
+            from: 1,
+            to: 2,
+            term: 7,
+            message: Message::InstallSnapshot {
+                session: 0,
+                snapshot: data.meta.clone(),
+            },
+        };
+        peers.send_snapshot(2, PeerMessage::Raft(envelope), Some(data), inbox.clone());
+    }
+
+    #[tokio::test]
+    async fn new_snapshot_cancels_the_previous_one_without_a_result() {
+        let (inbox, incoming) = NodeHandle::new();
+        let given = [(2, "127.0.0.1:2".to_owned())].into();
+        let mut peers = connect(inbox.clone(), BTreeMap::new(), &given);
+        send_snapshot(&mut peers, &inbox);
+        send_snapshot(&mut peers, &inbox);
+        // A transfer reports its result before it drops its copy of the handle.
+        let handles = Arc::strong_count(inbox.metrics());
+        while Arc::strong_count(inbox.metrics()) > handles - 2 {
+            tokio::task::yield_now().await;
+        }
+        let results = std::iter::from_fn(|| incoming.try_next());
+        assert_eq!(results.count(), 1);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn stalled_snapshot_does_not_delay_other_messages() {
+        let dir = tempfile::tempdir().unwrap();
+        let states = crate::data_dir::open::open_states(dir.path(), 1 << 20).unwrap();
+        let (states, (inbox, incoming)) = (Arc::new(OnceLock::from(states)), NodeHandle::new());
+        let service = Service::new(member(2), inbox, &states);
+        std::mem::forget(service.turn.lock().await);
+        let given = [(2, listen(service).await)].into();
+        let (inbox, results) = NodeHandle::new();
+        let mut peers = Peers::connect(member(1), inbox.clone(), "", &given, DEADLINE).unwrap();
+        send_snapshot(&mut peers, &inbox);
+        for attempt in 1..=32 {
+            peers.send(2, forward(attempt, 1 << 20));
+            while !matches!(incoming.next(DEADLINE).unwrap(), NodeRequest::Peer(..)) {}
+        }
+        assert!(results.try_next().is_none(), "the transfer has ended");
     }
 }

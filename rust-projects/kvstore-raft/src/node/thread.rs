@@ -202,7 +202,11 @@ impl Node {
             }
             let now = self.now();
             self.measure_disk(now.time)?;
-            let wait = self.replica.deadline().map_or(MAX_WAIT, |deadline| {
+            let deadline = match self.actions.is_empty() {
+                true => self.replica.deadline(),
+                false => Some(now.time),
+            };
+            let wait = deadline.map_or(MAX_WAIT, |deadline| {
                 deadline.saturating_sub(now.time).min(MAX_WAIT)
             });
             let first = self.incoming.next(wait);
@@ -243,7 +247,7 @@ impl Node {
             self.is_disk_full = false;
             tracing::info!("the disk has space again");
         }
-        self.carry_out()
+        Ok(())
     }
 
     /// Processes the waiting requests, up to [`MAX_BATCH`] and until [`MAX_BATCH_TIME`] has passed.
@@ -408,7 +412,9 @@ impl Node {
             self.observer.installed(snapshot);
         }
         self.stop = self.stop.or(actions.stop);
-        self.actions.push(actions);
+        if actions != Actions::default() {
+            self.actions.push(actions);
+        }
         for (to, refusal) in turned_away {
             self.step(Event::Peer(to, refusal))?;
         }
@@ -429,52 +435,55 @@ impl Node {
             }),
         };
         if self.standing != standing {
+            // A follower ignores the snapshot of a former leader, and cannot receive another one in the meantime.
+            if !self.replica.is_leader() {
+                self.peers.cancel_snapshots();
+            }
             self.shared.stand(standing.clone());
             self.standing = standing;
         }
     }
 
-    /// Appends all entries that the replica has returned since the last call of this function, and syncs the log once. Repeats this if the sync leads
-    /// to new entries.
+    /// Appends all entries that the replica has returned since the last call of this function, and syncs the log once. The sync can lead to new
+    /// entries. They wait for the next call, because clients must be served in between: a single node commits each entry with the sync, and
+    /// at once proposes the next one while keys expire.
     fn carry_out(&mut self) -> Result<(), NodeError> {
-        while !self.actions.is_empty() {
-            if self.log.keep_purged(GROUP, self.replica.first_kept()) {
-                self.states.write_log(|| self.log.reclaim())?;
+        if self.log.keep_purged(GROUP, self.replica.first_kept()) {
+            self.states.write_log(|| self.log.reclaim())?;
+        }
+        let mut writes = std::mem::take(&mut self.unwritten);
+        for actions in std::mem::take(&mut self.actions) {
+            writes.extend(actions.write.map(|write| (GROUP, write)));
+            self.purge = actions.purge.or(self.purge.take());
+            if let Some(index) = actions.flush {
+                self.flush(index);
             }
-            let mut writes = std::mem::take(&mut self.unwritten);
-            for actions in std::mem::take(&mut self.actions) {
-                writes.extend(actions.write.map(|write| (GROUP, write)));
-                self.purge = actions.purge.or(self.purge.take());
-                if let Some(index) = actions.flush {
-                    self.flush(index);
-                }
-                for (to, indexes) in actions.load {
-                    self.load(to, indexes);
-                }
+            for (to, indexes) in actions.load {
+                self.load(to, indexes);
             }
-            let last = writes.last().map(|(_, write)| write.number);
-            if let Some(number) = last {
-                let metrics = self.inbox.metrics();
-                if !self.states.write_log(|| self.log.append(&writes))? {
-                    self.unwritten = writes;
-                    return Ok(());
-                }
-                metrics.log_appends.add(1);
-                let entries = writes.iter().map(|(_, write)| write.entries.len() as u64);
-                metrics.log_entries.add(entries.sum());
-                let began = Instant::now();
-                self.log.sync()?;
-                metrics.log_sync.observe(began.elapsed());
-                self.step(Event::Persisted(number))?;
+        }
+        let last = writes.last().map(|(_, write)| write.number);
+        if let Some(number) = last {
+            let metrics = self.inbox.metrics();
+            if !self.states.write_log(|| self.log.append(&writes))? {
+                self.unwritten = writes;
+                return Ok(());
             }
-            if let Some((last, configuration)) = &self.purge {
-                let purge = || {
-                    self.log.purge(&[(GROUP, *last, configuration.clone())])?;
-                    self.log.reclaim()
-                };
-                if self.states.write_log(purge)? {
-                    self.purge = None;
-                }
+            metrics.log_appends.add(1);
+            let entries = writes.iter().map(|(_, write)| write.entries.len() as u64);
+            metrics.log_entries.add(entries.sum());
+            let began = Instant::now();
+            self.log.sync()?;
+            metrics.log_sync.observe(began.elapsed());
+            self.step(Event::Persisted(number))?;
+        }
+        if let Some((last, configuration)) = &self.purge {
+            let purge = || {
+                self.log.purge(&[(GROUP, *last, configuration.clone())])?;
+                self.log.reclaim()
+            };
+            if self.states.write_log(purge)? {
+                self.purge = None;
             }
         }
         Ok(())
@@ -482,7 +491,7 @@ impl Node {
 
     /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns the refusal that a busy peer would
     /// send.
-    fn send(&self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
+    fn send(&mut self, to: NodeId, message: PeerMessage) -> Option<PeerMessage> {
         if let PeerMessage::Raft(envelope) = &message
             && let Message::InstallSnapshot { snapshot, .. } = &envelope.message
         {
