@@ -154,11 +154,16 @@ impl Index {
         seq: Seq,
     ) -> (LeafView, Option<Box<[u8]>>) {
         let top = self.top.load();
-        let mid_at = top.child_for(key);
+        let mut mid_at = top.child_for(key);
+        while mid_at + 1 < top.children.len()
+            && top.children[mid_at].load().shows_nothing(seq)
+            && !range.is_left(top.bound(mid_at + 1), Direction::Forward)
+        {
+            mid_at += 1;
+        }
         let mid = top.children[mid_at].load();
         let last = mid.children.len() - 1;
         let mut leaf_at = mid.child_for(key);
-        // After many deletions, a scan spends most of its time in this loop.
         while leaf_at < last
             && mid.children[leaf_at].load().shows_nothing(seq)
             && !range.is_left(mid.bound(leaf_at + 1), Direction::Forward)
@@ -185,7 +190,13 @@ impl Index {
         seq: Seq,
     ) -> (LeafView, Option<Box<[u8]>>) {
         let top = self.top.load();
-        let mid_at = top.child_before(key);
+        let mut mid_at = top.child_before(key);
+        while mid_at > 0
+            && top.children[mid_at].load().shows_nothing(seq)
+            && !range.is_left(top.bound(mid_at), Direction::Reverse)
+        {
+            mid_at -= 1;
+        }
         let mid = top.children[mid_at].load();
         let mut leaf_at = mid.child_before(key);
         while leaf_at > 0
@@ -220,10 +231,18 @@ impl Index {
     ) -> Option<Version> {
         let print = fingerprint(key);
         loop {
-            match self.with_leaf(key, |leaf| leaf.set(key, print, version)) {
-                Ok(old) => return old,
-                Err(leaf::Full) => self.make_room(key, &positions),
+            let top = self.top.load();
+            let mid = top.children[top.child_for(key)].load();
+            let leaf = mid.children[mid.child_for(key)].load();
+            let had_values = leaf.has_values();
+            if let Ok(old) = leaf.set(key, print, version) {
+                if leaf.has_values() != had_values {
+                    mid.count(&leaf);
+                }
+                return old;
             }
+            drop((top, mid, leaf));
+            self.make_room(key, &positions);
         }
     }
 
@@ -437,6 +456,24 @@ mod tests {
         );
         index.make_room(b"k", &nobody_before(100));
         assert_eq!([seen(99), seen(100)], [None, Some(100)]);
+    }
+
+    #[test]
+    fn scan_skips_middle_nodes_in_which_all_keys_are_deleted() {
+        let (index, all) = (Index::default(), KeyRange::all());
+        let keys = (0..40_000_u32).map(u32::to_be_bytes);
+        keys.clone().for_each(|key| put(&index, &key, 1));
+        for key in keys {
+            index.set(&key, Version::tombstone(2, 1, 0), nobody_before(1));
+        }
+        assert!(index.top.load().children.len() > 3);
+        assert_eq!(index.leaf_from(b"", &all, 2).1, None);
+        assert_eq!(index.leaf_before(None, &all, 2).1, None);
+        assert_eq!(all_forward(&index, 1).len(), 40_000);
+        let key = 20_000_u32.to_be_bytes();
+        put(&index, &key, 3);
+        assert_eq!(all_forward(&index, 3), [(key.to_vec(), 3)]);
+        assert_eq!(all_reverse(&index), [(key.to_vec(), 3)]);
     }
 
     #[test]

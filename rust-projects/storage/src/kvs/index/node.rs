@@ -2,10 +2,13 @@
 
 use std::cmp::Ordering;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::{Acquire, Release};
+use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use arc_swap::ArcSwap;
 
 use super::leaf::Leaf;
+use crate::Seq;
 
 const PREFIX_MAX: usize = 28;
 
@@ -126,12 +129,52 @@ pub(super) type Top = Node<Mid>;
 pub(super) struct Node<T> {
     bounds: Bounds,
     pub(super) children: Box<[ArcSwap<T>]>,
+    /// Upper bound for the number of children that have values.
+    filled: AtomicU32,
+    /// The other children have no values for readers from this position on.
+    emptied: AtomicU64,
+}
+
+/// A leaf or a middle node.
+pub(super) trait Subtree {
+    /// Returns the position from which readers find no value here, or `None` if there may be values.
+    fn empty_since(&self) -> Option<Seq>;
+}
+
+impl Subtree for Leaf {
+    fn empty_since(&self) -> Option<Seq> {
+        (!self.has_values()).then(|| self.newest())
+    }
+}
+
+impl Subtree for Mid {
+    fn empty_since(&self) -> Option<Seq> {
+        None
+    }
+}
+
+impl Mid {
+    /// Returns true if a reader at `seq` certainly finds no value below this node.
+    pub(super) fn shows_nothing(&self, seq: Seq) -> bool {
+        // Load `filled` first: the writer updates `emptied` before it subtracts from `filled`.
+        self.filled.load(Acquire) == 0 && self.emptied.load(Acquire) <= seq
+    }
+
+    /// Records that `leaf` has got its first value, or has lost its last one.
+    pub(super) fn count(&self, leaf: &Leaf) {
+        if let Some(seq) = leaf.empty_since() {
+            self.emptied.fetch_max(seq, Release);
+            self.filled.fetch_sub(1, Release);
+        } else {
+            self.filled.fetch_add(1, Release);
+        }
+    }
 }
 
 /// A child and its lower bound, which is ignored for the first child of a node.
 pub(super) type Child<T> = (Box<[u8]>, Arc<T>);
 
-impl<T> Node<T> {
+impl<T: Subtree> Node<T> {
     pub(super) fn of(children: Vec<Child<T>>) -> Self {
         let bounds: Bounds = children
             .iter()
@@ -142,9 +185,16 @@ impl<T> Node<T> {
     }
 
     fn assemble(bounds: Bounds, children: impl Iterator<Item = Arc<T>>) -> Self {
+        let (mut filled, mut emptied) = (0, 0);
+        let children = children.inspect(|child| match child.empty_since() {
+            Some(seq) => emptied = seq.max(emptied),
+            None => filled += 1,
+        });
         Self {
             bounds,
             children: children.map(ArcSwap::new).collect(),
+            filled: AtomicU32::new(filled),
+            emptied: AtomicU64::new(emptied),
         }
     }
 

@@ -224,6 +224,16 @@ impl Leaf {
         self.puts.load(Ordering::Acquire) == 0 && self.newest.load(Ordering::Acquire) <= seq
     }
 
+    /// Returns true if the newest version of a key may be a value.
+    pub(super) fn has_values(&self) -> bool {
+        self.puts.load(Ordering::Relaxed) > 0
+    }
+
+    /// Returns the largest sequence number of any version in the leaf.
+    pub(super) fn newest(&self) -> Seq {
+        self.newest.load(Ordering::Relaxed)
+    }
+
     /// Loads the first hash table cell for the fingerprint `print` into the processor's cache, and also the field
     /// `used`.
     pub(super) fn warm_cell(&self, print: u32) {
