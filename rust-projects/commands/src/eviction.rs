@@ -13,6 +13,9 @@ use crate::{Database, Result};
 
 /// One eviction tries to free at most this many bytes plus twice the size of the recent writes. So data far above the limit shrinks in many short steps.
 const STEP_BYTES: u64 = 256 << 10;
+/// With `volatile-ttl`, one eviction frees at least the limit divided by this number, up to [`STEP_BYTES`]. Each search for the first expiry entry must
+/// skip the entries that were evicted before, and their number grows with the size of the data.
+const MIN_STEP_DIVISOR: u64 = 1024;
 /// Total length of the keys, in bytes, after which an eviction takes no further key. The keys must fit into a log entry.
 const MAX_KEYS_BYTES: usize = 4 << 20;
 
@@ -147,6 +150,7 @@ impl Evictor {
             _ if goal == 0 => (Vec::new(), 0),
             Some(recency) => choose(reader, recency.oldest_first(reader), goal)?,
             None if self.limit.policy == Policy::VolatileTtl => {
+                let goal = goal.max(STEP_BYTES.min(self.limit.max_bytes / MIN_STEP_DIVISOR));
                 let entries = ExpiryEntry::all(reader, now)?;
                 choose(reader, entries.map(|entry| Ok(entry?.engine_key())), goal)?
             }

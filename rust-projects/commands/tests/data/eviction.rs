@@ -152,3 +152,18 @@ fn data_far_above_a_new_limit_shrinks_in_equal_steps() {
     run(store, "PING, PING, PING");
     assert_eq!(store.call("DBSIZE"), Reply::Integer(300 - 3 * 27));
 }
+
+#[test]
+fn volatile_ttl_searches_once_for_several_writes() {
+    let store = &mut Store::new();
+    for number in 0..2000 {
+        store.call(&format!("SET {number:04} 1 EX 9"));
+    }
+    store.local.limit_memory(MemoryLimit {
+        max_bytes: commands::keyspace::used_bytes(&store.data).unwrap(),
+        policy: Policy::VolatileTtl,
+    });
+    let count = Reply::Integer;
+    assert_eq!(run(store, "SET new1 1 EX 99, DBSIZE"), count(1999));
+    assert_eq!(run(store, "SET new2 1 EX 99, DBSIZE"), count(2000));
+}
