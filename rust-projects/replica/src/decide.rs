@@ -289,13 +289,16 @@ fn execute(
 }
 
 /// Executes a request from the log if it is WATCH, possibly after SELECT. `add` gets the keys, and returns the reply.
+///
+/// # Errors
+/// Errors of the engine. They must not become a reply, because [`Decided::work`] would then differ between the servers.
 pub(crate) fn watch(
     request: &Request,
     reader: &dyn Reader,
     moment: Moment<'_>,
     bounds: Bounds,
-    add: impl FnOnce(&[Bytes], &Context<'_>) -> Reply,
-) -> Option<Decided> {
+    add: impl FnOnce(&[Bytes], &Context<'_>) -> commands::Result<Reply>,
+) -> Option<Result<Decided, MachineError>> {
     let (last, before) = request.split_last()?;
     let (name, keys) = last.split_first()?;
     if !name.eq_ignore_ascii_case(b"WATCH") || moment.version < Version::V0_2 {
@@ -314,13 +317,17 @@ pub(crate) fn watch(
         expired: None,
     };
     let mut replies = vec![Reply::OK; before.len()];
-    replies.push(add(keys, &moment.context(&metered, database)));
-    Some(Decided {
+    replies.push(match add(keys, &moment.context(&metered, database)) {
+        Ok(reply) => reply,
+        Err(error) if budget.is_exceeded() => error.to_reply(),
+        Err(error) => return Some(Err(error.into())),
+    });
+    Some(Ok(Decided {
         replies,
         read_bytes: budget.read_bytes(),
         work: budget.read_bytes(),
         expired_from_ms: 0,
-    })
+    }))
 }
 
 fn too_large(verb: &str, max_bytes: usize) -> Reply {

@@ -48,6 +48,8 @@ pub const FORMAT: u8 = 3;
 const MAX_TIME_STEP_MS: u64 = 600_000;
 /// Maximum number of expired keys that one log entry removes.
 const MAX_EXPIRED: usize = 1000;
+/// Estimate of the bytes that the removal of [`MAX_EXPIRED`] keys reads. It limits the number of such entries in one step.
+const EXPIRY_READ_BYTES: usize = 8 << 20;
 
 /// The state machine has failed, so this server must stop.
 #[derive(Debug, thiserror::Error)]
@@ -102,8 +104,8 @@ pub(crate) struct Effects {
     pub(crate) refused: Vec<u64>,
     /// For each entry with [`Body::Changes`]: its id, and whether the changes were applied.
     pub(crate) decided: Vec<(LogId, bool)>,
-    /// True if the last [`Body::Advance`] could not remove all expired keys.
-    pub(crate) has_more_expired: bool,
+    /// Number of [`Body::Advance`] entries that could not remove all expired keys.
+    pub(crate) unfinished_expiries: usize,
     /// Number of bytes that the commands of all requests read.
     read_bytes: usize,
 }
@@ -389,7 +391,10 @@ impl Machine {
         match record.body {
             Body::Advance => {
                 self.own.backlog = 0;
-                effects.has_more_expired = self.expire(reader, self.own.time, batch)?;
+                if self.expire(reader, self.own.time, batch)? {
+                    effects.unfinished_expiries += 1;
+                    effects.read_bytes += EXPIRY_READ_BYTES;
+                }
             }
             Body::Check { at, noted } => {
                 let index = entry.id.index;
@@ -461,7 +466,7 @@ impl Machine {
         let watched = decide::watch(request, reader, moment, bounds, |keys, context| {
             self.watches.add(entry.id.index, keys, context)
         });
-        let decided = match watched {
+        let decided = match watched.transpose()? {
             Some(decided) => decided,
             None => decide::apply(request, reader, moment, bounds, awaited.is_some(), batch)?,
         };

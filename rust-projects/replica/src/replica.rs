@@ -381,7 +381,8 @@ impl Replica {
         };
         self.upkeep.applied(&self.to_apply[..applied]);
         self.to_apply.drain(..applied);
-        if effects.has_more_expired {
+        if effects.unfinished_expiries > 0 {
+            self.upkeep.unfinished_expiries += effects.unfinished_expiries;
             // Continue at once. Otherwise keys could expire faster than they are removed.
             self.upkeep.expire_at(self.now.time);
         }

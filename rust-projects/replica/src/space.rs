@@ -315,6 +315,12 @@ impl Replica {
         Ok(fits)
     }
 
+    /// Returns how many of `count` entries that remove expired keys fit without the reserve. Each counts as [`SMALL_BYTES`].
+    pub(crate) fn admit_expiries(&self, count: usize) -> usize {
+        let unused = self.cluster_room().saturating_sub(self.disks.spent);
+        (unused / SMALL_BYTES).min(count as u64) as usize
+    }
+
     /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be removed in steps. They are not in the log, so they
     /// may use the whole reserve for deletions.
     fn admit_large_deletion(&mut self, batch: &Batch) -> bool {

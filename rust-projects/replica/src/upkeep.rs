@@ -8,10 +8,15 @@ use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
 
+/// Maximum number of log entries that remove expired keys, and that the leader proposes together.
+const MAX_EXPIRY_ENTRIES: usize = 64;
+
 /// The state of the regular maintenance.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     next_expiry_check: Time,
+    /// Number of entries since the last search for expired keys that could not remove all of them.
+    pub(crate) unfinished_expiries: usize,
     /// The earliest time at which this follower tells the leader again which keys were read.
     pub(crate) next_read_report: Time,
     /// Index of the latest log entry that this leader proposed to delete expired keys or to compare the replicas' hashes. The leader proposes another
@@ -37,6 +42,7 @@ impl Maintenance {
         let log_bytes = entries.map(Entry::size).sum();
         Self {
             next_expiry_check: now,
+            unfinished_expiries: 0,
             next_read_report: now,
             proposed: 0,
             last_check: applied,
@@ -113,12 +119,20 @@ impl Replica {
 
     /// Proposes an entry that removes expired keys and saves the time, if one of the two is due.
     fn propose_expiry(&mut self) -> Result<(), MachineError> {
+        let unfinished = std::mem::take(&mut self.upkeep.unfinished_expiries);
         let Some((next, now)) = self.machine.next_expiry()?.zip(self.entry_time()) else {
             return Ok(());
         };
         let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
         if now.has_passed(next) || now.steady_ms >= save_ms {
             self.propose_upkeep(Body::Advance)?;
+        }
+        // In the time of one commit, clients can write many more keys than one entry removes.
+        let more = self.admit_expiries((2 * unfinished).min(MAX_EXPIRY_ENTRIES - 1));
+        if more > 0
+            && let Ok(LogId { index, .. }) = self.propose_records(vec![Body::Advance; more])?
+        {
+            self.upkeep.proposed = index;
         }
         Ok(())
     }

@@ -55,17 +55,20 @@ pub(crate) struct KnownWatches {
 
 impl KnownWatches {
     /// Executes WATCH for the log entry `id`, and returns the reply.
-    pub(crate) fn add(&mut self, id: Index, keys: &[Bytes], context: &Context<'_>) -> wire::Reply {
+    pub(crate) fn add(
+        &mut self,
+        id: Index,
+        keys: &[Bytes],
+        context: &Context<'_>,
+    ) -> commands::Result<wire::Reply> {
         let mut watches = Watches::default();
-        let reply = watches
-            .add_all(&mut self.table, context, keys)
-            .unwrap_or_else(|error| error.to_reply());
-        if reply != wire::Reply::OK {
+        let reply = watches.add_all(&mut self.table, context, keys);
+        if !matches!(&reply, Ok(reply) if *reply == wire::Reply::OK) {
             watches.clear(&mut self.table);
             return reply;
         }
         self.insert(id, watches);
-        wire::Reply::Integer(id.cast_signed())
+        Ok(wire::Reply::Integer(id.cast_signed()))
     }
 
     fn insert(&mut self, id: Index, watches: Watches) {

@@ -272,3 +272,19 @@ fn slow_write_through_a_follower_is_in_the_log_once() {
     assert!(applied(&mut cluster, write));
     assert_eq!(large_entries(&cluster), 1);
 }
+
+#[test]
+fn expiry_keeps_up_with_writes_if_commits_are_slow() {
+    let mut cluster = Cluster::new(|_| {});
+    cluster.latency = std::time::Duration::from_millis(50);
+    let leader = cluster.leader();
+    // One log entry removes 32 keys of this length.
+    for round in 0..15 {
+        let sets = (0..200).map(|n| format!("SET {round:02}{n:04094} 1 PX 1"));
+        let sets: Vec<_> = sets.collect();
+        cluster.writes(leader, &sets.iter().map(String::as_str).collect::<Vec<_>>());
+        cluster.pass(100);
+    }
+    let count = cluster.read_stale(leader, "DBSIZE");
+    assert!(matches!(count, Reply::Integer(..1000)), "{count:?}");
+}

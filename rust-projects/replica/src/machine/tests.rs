@@ -321,3 +321,15 @@ proptest! {
         prop_assert_eq!(contents(&one), contents(&other));
     }
 }
+
+/// Otherwise this server would count less work for the entry than the other servers.
+#[test]
+fn watch_of_an_unreadable_value_stops_the_machine() {
+    let mut machine = machine();
+    machine.own.version = Version::LATEST;
+    let mut batch = Batch::new();
+    batch.put(commands::Database::default().value_key(b"key"), "");
+    machine.engine.write(&batch).unwrap();
+    let entries = [entry(1, 2, &["WATCH key"])];
+    assert!(machine.apply(&entries, SERVER, BOOT, 10_000).is_err());
+}
