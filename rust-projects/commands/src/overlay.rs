@@ -28,6 +28,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
 
+type Scan<'a, T> = Box<dyn Iterator<Item = Result<T>> + Send + 'a>;
+
 /// A reader that shows the data of another reader together with changes that are not applied yet.
 pub struct Overlay<'a> {
     below: &'a dyn Reader,
@@ -107,14 +109,22 @@ impl<'a> Overlay<'a> {
         Ok(usage)
     }
 
-    /// Returns true if one deleted range contains all of `range`, so that a scan can skip the reader below.
-    fn hides(&self, range: &KeyRange) -> bool {
-        let (Bound::Included(start), Bound::Excluded(end)) = range.as_slices() else {
-            return false;
-        };
-        self.deleted_ranges.iter().any(|deleted| {
-            deleted.contains(start) && (deleted.contains(end) || deleted.end == range.end)
-        })
+    /// Scans the parts of `range` that are outside of the deleted ranges.
+    fn scan_below<T: 'a>(
+        &self,
+        range: &KeyRange,
+        direction: Direction,
+        scan: impl Fn(&KeyRange) -> Scan<'a, T>,
+    ) -> Scan<'a, T> {
+        if self.deleted_ranges.is_empty() {
+            return scan(range);
+        }
+        let mut parts = subtract(range, &self.deleted_ranges);
+        if direction == Direction::Reverse {
+            parts.reverse();
+        }
+        let scans: Vec<_> = parts.iter().map(scan).collect();
+        Box::new(scans.into_iter().flatten())
     }
 
     /// Returns the value of `key` after the pending changes, or `Some(None)` if they delete the key. Returns `None` if they do not concern the key.
@@ -173,26 +183,21 @@ impl Reader for Overlay<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        let below = match self.hides(range) {
-            false => self.below.scan(range, direction),
-            true => Box::new(std::iter::empty()),
-        };
+        let below = self.scan_below(range, direction, |part| self.below.scan(part, direction));
         let pending = self
             .pending_in(range, direction)
             .map(|(key, value)| (key, value.clone().map(|value| (key.clone(), value))));
-        let deleted_ranges = &self.deleted_ranges;
-        merge(below, pending, direction, deleted_ranges, |(key, _)| key)
+        merge(below, pending, direction, |(key, _)| key)
     }
 
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let below = match self.hides(range) {
-            false => self.below.scan_keys(range, direction),
-            true => Box::new(std::iter::empty()),
-        };
+        let below = self.scan_below(range, direction, |part| {
+            self.below.scan_keys(part, direction)
+        });
         let pending = self
             .pending_in(range, direction)
             .map(|(key, value)| (key, value.is_some().then(|| key.clone())));
-        merge(below, pending, direction, &self.deleted_ranges, |key| key)
+        merge(below, pending, direction, |key| key)
     }
 
     fn approximate_size(&self, range: &KeyRange) -> Result<u64> {
@@ -212,14 +217,13 @@ impl Reader for Overlay<'_> {
 }
 
 /// Merges the entries of the reader below with the pending changes, in the given direction. If both have a key, the pending change wins. Deleted keys
-/// and ranges are left out.
+/// are left out.
 fn merge<'a, T: Send + 'a>(
-    below: Box<dyn Iterator<Item = Result<T>> + Send + 'a>,
+    below: Scan<'a, T>,
     pending: impl Iterator<Item = (&'a Bytes, Option<T>)> + Send + 'a,
     direction: Direction,
-    deleted_ranges: &'a [KeyRange],
     key_of: fn(&T) -> &Bytes,
-) -> Box<dyn Iterator<Item = Result<T>> + Send + 'a> {
+) -> Scan<'a, T> {
     let (mut below, mut pending) = (below.peekable(), pending.peekable());
     Box::new(std::iter::from_fn(move || {
         loop {
@@ -232,12 +236,7 @@ fn merge<'a, T: Send + 'a>(
                 },
             };
             if order == Ordering::Less {
-                let item = below.next()?;
-                match &item {
-                    Ok(entry) if is_in_any(deleted_ranges, key_of(entry)) => {}
-                    _ => return Some(item),
-                }
-                continue;
+                return below.next();
             }
             if order == Ordering::Equal {
                 below.next();
@@ -247,6 +246,38 @@ fn merge<'a, T: Send + 'a>(
             }
         }
     }))
+}
+
+/// Returns the parts of `range` that are outside of all `deleted` ranges, in order.
+fn subtract(range: &KeyRange, deleted: &[KeyRange]) -> Vec<KeyRange> {
+    let successor = |key: &Bytes| Bytes::from([key, &[0][..]].concat());
+    let first_key = |range: &KeyRange| match &range.start {
+        Bound::Included(key) => key.clone(),
+        Bound::Excluded(key) => successor(key),
+        Bound::Unbounded => Bytes::new(),
+    };
+    let mut deleted: Vec<_> = deleted
+        .iter()
+        .map(|one| (first_key(one), &one.end))
+        .collect();
+    deleted.sort_by(|one, other| one.0.cmp(&other.0));
+    let (mut start, mut parts) = (first_key(range), Vec::new());
+    for (from, to) in deleted {
+        if start < from {
+            if !range.contains(&from) {
+                break;
+            }
+            parts.push(KeyRange::half_open(start.clone(), from));
+        }
+        start = start.max(match to {
+            Bound::Included(key) => successor(key),
+            Bound::Excluded(key) => key.clone(),
+            Bound::Unbounded => return parts,
+        });
+    }
+    let (start, end) = (Bound::Included(start), range.end.clone());
+    parts.extend(Some(KeyRange { start, end }).filter(|rest| !rest.is_empty()));
+    parts
 }
 
 fn is_in_any(ranges: &[KeyRange], key: &[u8]) -> bool {

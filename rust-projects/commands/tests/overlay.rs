@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 
 use std::ops::Bound;
+use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use commands::Overlay;
@@ -55,6 +56,39 @@ fn pairs(reader: &dyn Reader, range: &KeyRange, direction: Direction) -> Vec<(By
 fn keys(reader: &dyn Reader, range: &KeyRange, direction: Direction) -> Vec<Bytes> {
     let keys = reader.scan_keys(range, direction);
     keys.map(Result::unwrap).collect()
+}
+
+/// A reader that counts the keys that its scans return.
+struct Counting(MemoryEngine, AtomicUsize);
+
+impl Reader for Counting {
+    fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        self.0.get(key)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        self.0.multi_get(keys)
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> storage::Entries<'_> {
+        let entries = self.0.scan(range, direction);
+        Box::new(entries.inspect(|_| _ = self.1.fetch_add(1, Ordering::Relaxed)))
+    }
+}
+
+/// The limits on a request count only the keys that a scan returns.
+#[test]
+fn scan_does_not_read_the_keys_of_a_deleted_range() {
+    let below = Counting(MemoryEngine::new(), AtomicUsize::new(0));
+    for key in [b"a1", b"b1", b"b2", b"c1"] {
+        below.0.put(key, b"").unwrap();
+    }
+    let mut overlay = Overlay::new(&below);
+    let range = KeyRange::prefix(b"b");
+    overlay.apply(&[Op::DeleteRange { range }]);
+    let found = keys(&overlay, &KeyRange::all(), Direction::Reverse);
+    assert_eq!(found, ["c1", "a1"]);
+    assert_eq!(below.1.load(Ordering::Relaxed), 2);
 }
 
 proptest! {
