@@ -315,10 +315,12 @@ impl Replica {
         Ok(fits)
     }
 
-    /// Returns how many of `count` entries that remove expired keys fit without the reserve. Each counts as [`SMALL_BYTES`].
-    pub(crate) fn admit_expiries(&self, count: usize) -> usize {
+    /// Returns how many of `count` entries that remove expired keys fit into half of the unused room, and counts each as [`SMALL_BYTES`].
+    pub(crate) fn admit_expiries(&mut self, count: usize) -> usize {
         let unused = self.cluster_room().saturating_sub(self.disks.spent);
-        (unused / SMALL_BYTES).min(count as u64) as usize
+        let count = (unused / 2 / SMALL_BYTES).min(count as u64);
+        self.disks.spent += count * SMALL_BYTES;
+        count as usize
     }
 
     /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be removed in steps. They are not in the log, so they

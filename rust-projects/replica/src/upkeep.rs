@@ -124,9 +124,10 @@ impl Replica {
             return Ok(());
         };
         let save_ms = self.machine.time().steady_ms + SAVE_INTERVAL_MS;
-        if now.has_passed(next) || now.steady_ms >= save_ms {
-            self.propose_upkeep(Body::Advance)?;
+        if !now.has_passed(next) && now.steady_ms < save_ms {
+            return Ok(());
         }
+        self.propose_upkeep(Body::Advance)?;
         // In the time of one commit, clients can write many more keys than one entry removes.
         let more = self.admit_expiries((2 * unfinished).min(MAX_EXPIRY_ENTRIES - 1));
         if more > 0
