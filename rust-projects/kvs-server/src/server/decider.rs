@@ -16,9 +16,10 @@ use commands::{
 };
 use resp_server::prometheus::Counter;
 use scripting::Interpreter;
-use storage::{Batch, Durability, Limits, Seq};
+use storage::{Batch, Durability, Limits, Op, Seq};
 use wire::Protocol;
 
+use super::EXPIRE_SLICE;
 use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
@@ -33,6 +34,7 @@ pub(crate) struct Executor {
     max_reply_bytes: usize,
     has_memory_limit: bool,
     pub(crate) evicted_keys: Arc<Counter>,
+    pub(crate) expired_keys: Arc<Counter>,
     state: Mutex<State>,
 }
 
@@ -42,6 +44,8 @@ struct State {
     local: LocalState,
     /// True if the last eviction has failed.
     eviction_fails: bool,
+    /// Number of keys with a TTL that were written, and that [`Pipeline::expire_for_writes`] has not handled yet.
+    ttl_writes: usize,
     /// Changes of the current command; reused to save allocations.
     batch: Batch,
     /// Changes of earlier commands that are not submitted to the engine yet, and the replies that wait for their submission.
@@ -66,6 +70,7 @@ impl Executor {
         Ok(Self {
             has_memory_limit: memory_limit.is_some(),
             evicted_keys: Arc::default(),
+            expired_keys: Arc::default(),
             limits: Limits {
                 // SETRANGE and APPEND must not build a value that is too long for a reply.
                 value_bytes: engine_limits.value_bytes.min(
@@ -83,6 +88,7 @@ impl Executor {
                 watches: WatchTable::new(),
                 local,
                 eviction_fails: false,
+                ttl_writes: 0,
                 batch: Batch::new(),
                 pending: RefCell::default(),
                 time,
@@ -118,6 +124,10 @@ impl Executor {
         // Ignore poisoning: the next command overwrites everything that a panic left unfinished.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn has_ttl(op: &Op) -> bool {
+    matches!(op, Op::Put { key, value } if keyspace::expiry_in(key, value).is_some())
 }
 
 /// The connection's next action after the reply.
@@ -211,6 +221,7 @@ impl Pipeline<'_> {
         if self.decider.has_memory_limit {
             state.local.record(state.batch.ops());
         }
+        state.ttl_writes += state.batch.ops().iter().filter(|op| has_ttl(op)).count();
         pending.add(reply, &mut state.batch);
         if pending.is_full() {
             pending.submit(engine, self.has_failed);
@@ -285,7 +296,22 @@ impl Pipeline<'_> {
             .map(|_| state.local.record(state.batch.ops()));
         state.batch.clear();
         submitted?;
+        self.decider.expired_keys.add(swept.keys as u64);
         Ok((swept.has_more, swept.keys))
+    }
+
+    /// Removes up to two expired keys for each key with a TTL that was written. The background task alone gets too little time if many clients write.
+    fn expire_for_writes(&mut self) {
+        if self.state.ttl_writes < EXPIRE_SLICE {
+            return;
+        }
+        let mut wanted = 2 * std::mem::take(&mut self.state.ttl_writes);
+        // The background task logs errors.
+        while wanted > 0
+            && let Ok((true, keys)) = self.expire(EXPIRE_SLICE)
+        {
+            wanted = wanted.saturating_sub(keys.max(1));
+        }
     }
 
     /// Submits the pending changes and appends the missing replies. Returns a position: the replies must not be sent before all changes up to it are
@@ -294,6 +320,7 @@ impl Pipeline<'_> {
         let pending = self.state.pending.get_mut();
         pending.submit(&*self.decider.engine, self.has_failed);
         pending.encode(protocol, replies);
+        self.expire_for_writes();
         if self.has_failed {
             // The replies are based only on acknowledged data, so they need not wait.
             0

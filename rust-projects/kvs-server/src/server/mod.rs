@@ -24,7 +24,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use resp_server::Clients;
-use resp_server::prometheus::Counter;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time;
@@ -247,6 +246,7 @@ fn share(
     let decider = Executor::new(Arc::clone(&opened.engine), Arc::clone(committer), &config)?;
     let clock = decider.clock();
     let evicted_keys = Arc::clone(&decider.evicted_keys);
+    let expired_keys = Arc::clone(&decider.expired_keys);
     Ok(Arc::new(Shared {
         decider,
         committer: Arc::clone(committer),
@@ -258,7 +258,7 @@ fn share(
             engine: opened.engine,
             engine_stats: opened.stats,
             committer: Arc::clone(committer),
-            expired_keys: Counter::default(),
+            expired_keys,
             evicted_keys,
         },
     }))
@@ -275,8 +275,7 @@ fn expire_slice(shared: &Shared) -> commands::Result<(bool, usize)> {
     swept
 }
 
-/// Removes expired keys in small steps. On a busy server, takes twice as much time as the other tasks, up to [`EXPIRE_TURN`] at once: otherwise clients could
-/// write keys faster than they are removed.
+/// Removes expired keys in small steps. On a busy server, takes twice as much time as the other tasks, up to [`EXPIRE_TURN`] at once.
 async fn expire(shared: Arc<Shared>) {
     let mut ticks = time::interval(EXPIRE_PERIOD);
     ticks.set_missed_tick_behavior(time::MissedTickBehavior::Delay);
@@ -285,9 +284,8 @@ async fn expire(shared: Arc<Shared>) {
         let mut turn_ends = ticks.tick().await;
         loop {
             match expire_slice(&shared) {
-                Ok((more, keys)) => {
+                Ok((more, _)) => {
                     is_failing = false;
-                    shared.host.expired_keys.add(keys as u64);
                     shared.committer.request_commit();
                     if !more {
                         break;

@@ -192,3 +192,19 @@ fn pipeline_of_large_reads_does_not_block_other_clients() {
     let replies = ":50\r\n".repeat(32) + ":1\r\n";
     receive(&mut reader, &replies);
 }
+
+/// The test server does not remove expired keys in the background.
+#[test]
+fn clients_that_set_ttls_also_remove_expired_keys() {
+    let server = TestServer::start(SyncPolicy::Never);
+    let mut batch = storage::Batch::new();
+    for number in 0..2 * EXPIRE_SLICE {
+        commands::keyspace::set(&mut batch, &number.to_be_bytes(), b"", Some(1));
+    }
+    server.engine.submit(&batch).unwrap();
+    let mut client = server.client();
+    for _ in 0..EXPIRE_SLICE {
+        assert_eq!(call(&mut client, "SET key value EX 999"), Reply::OK);
+    }
+    assert_eq!(call(&mut client, "DBSIZE"), Reply::Integer(1));
+}
