@@ -315,6 +315,14 @@ impl Replica {
         Ok(fits)
     }
 
+    /// Returns how many of `count` entries that remove expired keys fit into half of the unused room, and counts each as [`SMALL_BYTES`].
+    pub(crate) fn admit_expiries(&mut self, count: usize) -> usize {
+        let unused = self.cluster_room().saturating_sub(self.disks.spent);
+        let count = (unused / 2 / SMALL_BYTES).min(count as u64);
+        self.disks.spent += count * SMALL_BYTES;
+        count as usize
+    }
+
     /// Admits deletions that exceed the usual limit, because the chunks of one value cannot be removed in steps. They are not in the log, so they
     /// may use the whole reserve for deletions.
     fn admit_large_deletion(&mut self, batch: &Batch) -> bool {
