@@ -19,7 +19,7 @@ use super::convert::range;
 use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
 use super::route::{Admission, Mode, check_count, check_key_length, check_version};
-use super::store::{Failure, PATIENCE, Store};
+use super::store::{Failure, PATIENCE, Reads, Store};
 use super::transactional::{admit, distinct};
 use super::values;
 use super::work::look;
@@ -28,6 +28,15 @@ type Result<T> = std::result::Result<T, Failure>;
 
 /// Maximum number of locks that are resolved with one entry of the log.
 const RESOLVED_TOGETHER: usize = 256;
+
+/// The origin of a request for the status of a transaction.
+#[derive(Clone, Copy)]
+enum Caller {
+    Client,
+    /// The transaction is below the safe point, so it cannot lock further keys. A key without a lock then needs no rollback record, which a
+    /// full disk could refuse.
+    GarbageCollection,
+}
 
 pub(super) async fn check_status(
     store: &Arc<Store>,
@@ -53,7 +62,8 @@ pub(super) async fn check_status(
     };
     let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
-    let action = match status(store, check, admission.epoch(), &admission.region()).await? {
+    let (epoch, region) = (admission.epoch(), admission.region());
+    let action = match status(store, check, Caller::Client, epoch, &region).await? {
         TxnStatus::Alive { lock, pushed } => {
             response.lock_ttl = lock.ttl_ms;
             response.lock_info = Some(lock_info(&lock));
@@ -81,6 +91,7 @@ pub(super) async fn check_status(
 async fn status(
     store: &Arc<Store>,
     check: CheckStatus,
+    caller: Caller,
     epoch: Epoch,
     region: &KeyRange,
 ) -> Result<TxnStatus> {
@@ -92,7 +103,7 @@ async fn status(
         Ok(TxnStatus::Alive { lock, .. })
             if lock.is_expired(now) && are_in(region, &lock.secondaries) =>
         {
-            finish(store, lock, check, epoch).await
+            finish(store, lock, check, caller, epoch).await
         }
         other => other,
     }
@@ -141,6 +152,7 @@ async fn finish(
     store: &Arc<Store>,
     primary: LockInfo,
     mut asked: CheckStatus,
+    caller: Caller,
     epoch: Epoch,
 ) -> Result<TxnStatus> {
     let start_ts = primary.start_ts;
@@ -150,7 +162,11 @@ async fn finish(
         let Some(lowest) = commit_ts else { break };
         let keys = keys.to_vec();
         let check = CheckSecondaries { keys, start_ts };
-        let state = store.change_unlimited(check, epoch).await?;
+        let (held, term, mut decided) = store.decide(check, epoch, Reads::Unlimited).await?;
+        if let (Caller::GarbageCollection, Ok(decided)) = (caller, &mut decided) {
+            decided.changes = Batch::new();
+        }
+        let state = store.finish(held, term, epoch, decided).await?;
         commit_ts = state.commit_ts(lowest);
         match state {
             Secondaries::Committed(_) => break,
@@ -405,19 +421,30 @@ async fn finish_locks(
         caller_start_ts: Timestamp::ZERO,
         now: Timestamp::MAX,
         rollback_if_unknown: true,
-        about_pessimistic_lock: false,
+        // With this flag, a primary key that was not prewritten gets no rollback record.
+        about_pessimistic_lock: true,
         force_two_phases: false,
     };
     // Release 0.1 accepted a primary key of any length.
     let status = match check_key_length(&check.primary) {
-        Ok(()) => status(store, check, epoch, &KeyRange::all()).await,
+        Ok(()) => {
+            status(
+                store,
+                check,
+                Caller::GarbageCollection,
+                epoch,
+                &KeyRange::all(),
+            )
+            .await
+        }
         Err(_) => Ok(TxnStatus::RolledBack(RollbackCause::Unknown)),
     };
     let commit_ts = match status {
         // A faulty client may have committed the primary key at a timestamp that this lock does not allow.
         Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts.max(lock.min_commit_ts)),
-        // `PrimaryMismatch`: the lock's primary was not prewritten as a primary key. It is too late for that prewrite, so roll back.
-        Ok(TxnStatus::RolledBack(_)) | Err(Failure::Refused(Refusal::PrimaryMismatch(_))) => None,
+        // The transaction was rolled back, or the lock's primary was not prewritten as a primary key. It is too late for that prewrite.
+        Ok(TxnStatus::RolledBack(_) | TxnStatus::Unknown | TxnStatus::PessimisticLockDropped)
+        | Err(Failure::Refused(Refusal::PrimaryMismatch(_))) => None,
         // A client has finished the transaction at the same time. The next round gets the final status.
         Ok(_) => return Err(Failure::Busy),
         Err(failure) => return Err(failure),

@@ -466,6 +466,27 @@ mod tests {
         assert_eq!(count(&world, &Column::Lock.range(&KeyRange::all())), 0);
     }
 
+    /// A full disk refuses such records as soon as clients have used their part of the reserve.
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_writes_no_rollback_record_for_a_key_without_a_lock() {
+        let world = World::new();
+        let asynchronous = Mode::Async {
+            secondaries: vec!["missing".into()],
+            max_read_ts: Timestamp::ZERO,
+        };
+        for (primary, mode) in [("missing", Mode::TwoPhases), ("key", asynchronous)] {
+            let start_ts = world.timestamp().await;
+            let mut request = prewrite("key".into(), Intent::Delete, start_ts, mode);
+            request.primary = primary.into();
+            world.store.change(request, world.epoch()).await.unwrap();
+            finish_below(&world.store, start_ts).await.unwrap();
+            let columns = MvccReader::new(&*world.node.engine);
+            let fate = |key: &[u8]| columns.fate(key, start_ts).unwrap();
+            assert_eq!(fate(b"key"), Some(percolator::Fate::RolledBack));
+            assert_eq!(fate(b"missing"), None, "{primary}");
+        }
+    }
+
     #[tokio::test(flavor = "multi_thread")]
     async fn gc_reaches_the_last_key_although_each_round_fails() {
         let world = World::new();
