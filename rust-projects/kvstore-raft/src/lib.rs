@@ -59,4 +59,4 @@ pub use node::request_queue::Status;
 pub use node::thread::NodeError;
 pub use proto::admin as messages;
 pub use replica::{FORMAT, MachineError, SnapshotCheck};
-pub use run::{RunError, run};
+pub use run::{RunError, run, runtime};

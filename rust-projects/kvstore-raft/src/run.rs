@@ -2,6 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::num::NonZero;
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -10,6 +11,7 @@ use commands::Version;
 use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::net::TcpListener;
+use tokio::runtime::{Handle, Runtime};
 use tokio::task::{JoinError, JoinSet};
 use tonic::service::Routes;
 
@@ -123,6 +125,45 @@ impl RunError {
     }
 }
 
+/// Creates a runtime that leaves one processor to the thread of the replica. On two processors, a second worker thread would wake up for
+/// each message and find no work, which reduces the request rate of a single client by a quarter.
+///
+/// # Errors
+/// The operating system cannot provide the threads or file descriptors.
+pub fn runtime() -> io::Result<Runtime> {
+    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+    tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(processors.saturating_sub(1).max(1))
+        .enable_all()
+        .build()
+}
+
+/// The runtime for the requests of TiKV clients. A few large requests can keep its threads busy for longer than an election timeout.
+struct TikvRuntime {
+    handle: Handle,
+    owned: Option<Runtime>,
+}
+
+impl TikvRuntime {
+    fn start() -> Result<Self, RunError> {
+        let runtime = runtime()
+            .map_err(|error| RunError::Service(format!("cannot start threads: {error}")))?;
+        Ok(Self {
+            handle: runtime.handle().clone(),
+            owned: Some(runtime),
+        })
+    }
+}
+
+impl Drop for TikvRuntime {
+    fn drop(&mut self) {
+        // An ordinary drop waits for the threads, which is not allowed in async code.
+        if let Some(runtime) = self.owned.take() {
+            runtime.shutdown_background();
+        }
+    }
+}
+
 /// Runs a node until `stop` completes or the node fails. A leader hands over leadership before it stops.
 ///
 /// # Errors
@@ -137,18 +178,13 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     });
     let listener = listen(&mut config.addr)?;
     let peer_listener = listen(&mut config.peer_addr)?;
-    let metrics_listener = match config.metrics_addr {
-        Some(addr) if !is_local(addr.ip()) && !config.metrics_public => {
-            return Err(RunError::MetricsNotLoopback(addr));
-        }
-        Some(mut addr) => Some(listen(&mut addr)?),
-        None => None,
-    };
+    let metrics_listener = listen_for_metrics(&config)?;
     let (claim, identity) = Claim::new(&config)?;
     let starts_alone =
         identity.cluster.is_none() && config.peers.is_empty() && config.join.is_none();
     let shared = view(&config, &identity, &authenticator);
     let (inbox, incoming) = NodeHandle::new();
+    let tikv = TikvRuntime::start()?;
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();
     services.spawn(watch_certificates(&guard, &inbox));
@@ -158,7 +194,14 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
     let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);
     limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
-    let gate = peer_gate(peer, pages.clone(), &guard, connections.peers, peer_memory);
+    let gate = peer_gate(
+        peer,
+        pages.clone(),
+        &guard,
+        &tikv,
+        connections.peers,
+        peer_memory,
+    );
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
         services.spawn(metrics_gate(pages, &inbox, connections.monitoring).serve(listener));
@@ -285,6 +328,7 @@ fn peer_gate(
     peer: Service,
     pages: axum::Router,
     guard: &Guard,
+    runtime: &TikvRuntime,
     max_connections: usize,
     max_memory_bytes: usize,
 ) -> Gate {
@@ -294,7 +338,7 @@ fn peer_gate(
     };
     let (shared, inbox) = (peer.shared.clone(), peer.inbox.clone());
     let routes = Routes::new(peer.server()).add_service(admin.server());
-    let routes = tikv::add_services(routes, &shared, &inbox);
+    let routes = tikv::add_services(routes, &shared, &inbox, &runtime.handle);
     Gate {
         routes: routes.into_axum_router().merge(pages),
         authenticator: shared.look().authenticator.clone(),
@@ -302,6 +346,7 @@ fn peer_gate(
         has_only_pages: false,
         max_connections,
         max_memory_bytes,
+        client_runtime: runtime.handle.clone(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
     }
@@ -316,6 +361,7 @@ fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize
         has_only_pages: true,
         max_connections,
         max_memory_bytes: MONITORING_MEMORY_BYTES,
+        client_runtime: Handle::current(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
     }
@@ -346,6 +392,17 @@ fn listen(addr: &mut SocketAddr) -> Result<TcpListener, RunError> {
             addr: *addr,
             source,
         })
+}
+
+/// Listens on `--metrics-addr`, if it is set.
+fn listen_for_metrics(config: &Config) -> Result<Option<TcpListener>, RunError> {
+    match config.metrics_addr {
+        Some(addr) if !is_local(addr.ip()) && !config.metrics_public => {
+            Err(RunError::MetricsNotLoopback(addr))
+        }
+        Some(mut addr) => listen(&mut addr).map(Some),
+        None => Ok(None),
+    }
 }
 
 /// Maximum numbers of simultaneous connections, including those that have not sent anything yet.

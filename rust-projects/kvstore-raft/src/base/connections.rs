@@ -207,6 +207,16 @@ impl Connection {
         }
     }
 
+    /// Registers the stream with the current runtime, so that its events need not pass through another thread. Closes the connection if this
+    /// fails.
+    pub(super) fn move_to_current_runtime(&self) {
+        let mut stream = lock(&self.stream);
+        *stream = stream.take().and_then(|(stream, task)| {
+            let moved = stream.into_std().and_then(TcpStream::from_std);
+            Some((moved.ok()?, task))
+        });
+    }
+
     /// Frees the file descriptor at once. The task of the connection gets an error.
     fn close(&self) {
         let closed = lock(&self.stream).take();

@@ -1,7 +1,7 @@
 //! The server of the peer port and the metrics port. It decides which connections and requests reach the services.
 //!
 //! A connection that has proved that it knows the token may send any request. All other requests are checked before their body is read
-//! ([`Gate::refusal`]), and their memory is limited.
+//! ([`Gate::refusal`]), and their memory is limited. They run on a separate runtime, so that they cannot delay the messages between nodes.
 
 use std::convert::Infallible;
 use std::net::SocketAddr;
@@ -16,6 +16,7 @@ use hyper::body::Incoming;
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
 use hyper_util::server::conn::auto;
 use tokio::net::{TcpListener, TcpStream};
+use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
@@ -62,6 +63,8 @@ pub(crate) struct Gate {
     pub(crate) max_connections: usize,
     /// Memory for the requests and replies of all connections without the token.
     pub(crate) max_memory_bytes: usize,
+    /// The runtime that serves the connections without the token.
+    pub(crate) client_runtime: Handle,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) lines: LogRateLimiter,
 }
@@ -91,13 +94,32 @@ impl Gate {
         let Some(stream) = self.handshake(socket, &connection).await else {
             return;
         };
+        if connection.knows_token() {
+            return self.serve_http(stream, connection, &shared_streams).await;
+        }
+        // Dropping the set aborts the task.
+        let (mut task, runtime) = (JoinSet::new(), self.client_runtime.clone());
+        let serve = async move {
+            connection.move_to_current_runtime();
+            self.serve_http(stream, connection, &shared_streams).await;
+        };
+        task.spawn_on(serve, &runtime);
+        task.join_next().await;
+    }
+
+    async fn serve_http(
+        self: Arc<Self>,
+        stream: Box<dyn Stream>,
+        connection: Arc<Connection>,
+        shared_streams: &Semaphore,
+    ) {
         let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
         let (streams, _share) = if connection.knows_token() {
             (MAX_STREAMS, None)
         } else if self.blocks_tikv || self.has_only_pages {
             (MAX_STRANGER_STREAMS, None)
         } else {
-            take_streams(&shared_streams)
+            take_streams(shared_streams)
         };
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().max_buf_size(MAX_HEADER_BYTES);
@@ -246,7 +268,51 @@ async fn accept(listener: &TcpListener) -> (TcpStream, SocketAddr) {
 
 #[cfg(test)]
 mod tests {
+    use std::io::Write;
+    use std::sync::mpsc;
+
+    use tokio::runtime::Builder;
+
     use super::*;
+
+    #[test]
+    fn client_request_does_not_block_the_runtime_of_the_node() {
+        let runtime = || {
+            Builder::new_multi_thread()
+                .worker_threads(1)
+                .enable_all()
+                .build()
+                .unwrap()
+        };
+        let (node, clients) = (runtime(), runtime());
+        let (handle, (report, result)) = (node.handle().clone(), mpsc::channel());
+        // The request blocks its thread until a task of the node has run.
+        let page = move || async move {
+            let (sender, receiver) = mpsc::channel();
+            handle.spawn(async move { sender.send(()) });
+            report
+                .send(receiver.recv_timeout(test_support::DEADLINE))
+                .unwrap();
+        };
+        let gate = Gate {
+            routes: axum::Router::new().route("/", axum::routing::get(page)),
+            authenticator: Authenticator::default(),
+            blocks_tikv: false,
+            has_only_pages: false,
+            max_connections: 8,
+            max_memory_bytes: 1 << 20,
+            client_runtime: clients.handle().clone(),
+            metrics: Arc::default(),
+            lines: LogRateLimiter::default(),
+        };
+        let listener = node.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
+        let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
+        node.spawn(gate.serve(listener));
+        client
+            .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
+            .unwrap();
+        assert_eq!(result.recv_timeout(2 * test_support::DEADLINE), Ok(Ok(())));
+    }
 
     #[test]
     fn connections_share_a_limited_number_of_streams() {

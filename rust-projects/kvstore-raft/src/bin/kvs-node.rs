@@ -1,12 +1,10 @@
 //! `kvs-node`: a node of the replicated store, or a whole cluster for development.
 
 use std::io::{self, IsTerminal};
-use std::num::NonZero;
 use std::process::ExitCode;
 
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use kvstore_raft::{Config, Dev};
-use tokio::runtime::Runtime;
+use kvstore_raft::{Config, Dev, runtime};
 use tracing_subscriber::filter::{ParseError, Targets};
 use tracing_subscriber::prelude::*;
 
@@ -111,16 +109,6 @@ pub(crate) fn main() -> ExitCode {
             Verb::Run(arguments) => run(arguments.config, format).await,
         }
     })
-}
-
-/// Creates a runtime that leaves one processor to the thread of the replica. On two processors, a second worker thread would wake up for
-/// each message and find no work, which reduces the request rate of a single client by a quarter.
-fn runtime() -> io::Result<Runtime> {
-    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(processors.saturating_sub(1).max(1))
-        .enable_all()
-        .build()
 }
 
 fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {

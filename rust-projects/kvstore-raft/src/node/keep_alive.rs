@@ -99,6 +99,7 @@ mod tests {
             max_connections: 100,
             max_memory_bytes: 1 << 20,
             metrics: Arc::default(),
+            client_runtime: tokio::runtime::Handle::current(),
             lines: Default::default(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -55,6 +55,7 @@ use std::sync::Arc;
 use proto::tikv::keyspacepb::keyspace_server::KeyspaceServer;
 use proto::tikv::pdpb::pd_server::PdServer;
 use proto::tikv::tikvpb::tikv_server::TikvServer;
+use tokio::runtime::Handle;
 use tonic::service::Routes;
 
 use crate::node::cluster_state::Shared;
@@ -70,8 +71,13 @@ const MAX_CLIENT_MESSAGE_BYTES: usize = 4 << 20;
 /// Maximum size of the pairs in a reply.
 const MAX_REPLY_BYTES: usize = MAX_CLIENT_MESSAGE_BYTES - (64 << 10);
 
-/// Adds TiKV's services to the routes of a node, and starts their background tasks.
-pub(crate) fn add_services(routes: Routes, shared: &Shared, inbox: &NodeHandle) -> Routes {
+/// Adds TiKV's services to the routes of a node, and starts their background tasks on `runtime`.
+pub(crate) fn add_services(
+    routes: Routes,
+    shared: &Shared,
+    inbox: &NodeHandle,
+    runtime: &Handle,
+) -> Routes {
     let store = Arc::new(Store::new(shared.clone(), inbox.clone()));
     let lock_waiters = Arc::clone(&inbox.metrics().lock_waiters);
     store.state().waiters.show(lock_waiters);
@@ -81,10 +87,10 @@ pub(crate) fn add_services(routes: Routes, shared: &Shared, inbox: &NodeHandle) 
     let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_REQUEST_BYTES);
-    tokio::spawn(upkeep::learn_api(Arc::clone(&store)));
-    tokio::spawn(upkeep::renew_windows(Arc::clone(&store)));
-    tokio::spawn(upkeep::run_gc(Arc::clone(&store)));
-    tokio::spawn(upkeep::run_expiry(Arc::clone(&store)));
+    runtime.spawn(upkeep::learn_api(Arc::clone(&store)));
+    runtime.spawn(upkeep::renew_windows(Arc::clone(&store)));
+    runtime.spawn(upkeep::run_gc(Arc::clone(&store)));
+    runtime.spawn(upkeep::run_expiry(Arc::clone(&store)));
     let routes = routes
         .add_service(kv)
         .add_service(PdServer::new(placement.clone()))

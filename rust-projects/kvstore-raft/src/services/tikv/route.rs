@@ -34,7 +34,7 @@ pub(super) const MAX_KEY_BYTES: usize = 8 << 10;
 /// Maximum length of a value. A longer one could be written, but would not fit into a reply.
 pub(super) const MAX_VALUE_BYTES: usize = MAX_REPLY_BYTES - 2 * MAX_KEY_BYTES;
 
-/// Maximum number of keys, ranges or transactions in a request. Many more would keep an async thread busy for longer than an election timeout.
+/// Maximum number of keys, ranges or transactions in a request. Many more would delay the other TiKV clients for seconds.
 const MAX_ITEMS: usize = 100_000;
 
 /// The kind of keys that a request uses.

@@ -42,7 +42,7 @@ pub(super) async fn detached<T: Send + 'static>(
     }
 }
 
-/// Runs work that may read any number of records. Other tasks continue meanwhile, such as those that send heartbeats to the peers.
+/// Runs work that may read any number of records. Other requests continue meanwhile.
 pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::current().runtime_flavor() {
         RuntimeFlavor::MultiThread => block_in_place(work),
