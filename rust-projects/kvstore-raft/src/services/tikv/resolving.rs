@@ -20,7 +20,7 @@ use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
 use super::route::{Admission, Mode, check_count, check_key_length, check_version};
 use super::store::{Failure, PATIENCE, Reads, Store};
-use super::transactional::{admit, distinct};
+use super::transactional::{admit, bounded, distinct};
 use super::values;
 use super::work::look;
 
@@ -237,7 +237,7 @@ pub(super) async fn scan_locks(
     };
     let locks = store.read_at(scan, max_ts, admission.epoch()).await?;
     Ok(pb::ScanLockResponse {
-        locks: locks.iter().map(lock_info).collect(),
+        locks: bounded(locks.iter().map(lock_info))?,
         ..pb::ScanLockResponse::default()
     })
 }

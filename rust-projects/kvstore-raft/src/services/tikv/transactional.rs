@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    Acquire, BatchGet, CheckStatus, Commit, Get, Heartbeat, Intent, Mode, Mutation, Pair, Prewrite,
+    Acquire, BatchGet, CheckStatus, Commit, Get, Heartbeat, Intent, Mode, Mutation, Prewrite,
     Refusal, Release, Rollback, Scan, Timestamp,
 };
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
@@ -71,7 +71,7 @@ pub(super) async fn batch_get(
     let at = get.at.ts;
     let pairs = store.read_at(get, at, epoch).await?;
     Ok(pb::BatchGetResponse {
-        pairs: bounded(pairs)?,
+        pairs: bounded(pairs.into_iter().map(pair))?,
         ..pb::BatchGetResponse::default()
     })
 }
@@ -97,19 +97,19 @@ pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result
         }
     }
     Ok(pb::ScanResponse {
-        pairs: bounded(pairs)?,
+        pairs: bounded(pairs.into_iter().map(pair))?,
         ..pb::ScanResponse::default()
     })
 }
 
-/// Converts the pairs for a reply. Fails if they do not fit into one reply: clients reject larger replies, and would treat a part of the
-/// pairs as the complete result.
-fn bounded(pairs: Vec<Pair>) -> Result<Vec<pb::KvPair>> {
+/// Collects the pairs or locks for a reply. Fails if they do not fit into one reply: clients reject larger replies, and would treat a part
+/// of the list as the complete result.
+pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Result<Vec<T>> {
     let mut bytes = 0;
-    let checked = pairs.into_iter().map(pair).map(|pair| {
-        bytes += prost::Message::encoded_len(&pair);
+    let checked = items.map(|item| {
+        bytes += item.encoded_len();
         (bytes <= MAX_REPLY_BYTES)
-            .then_some(pair)
+            .then_some(item)
             .ok_or(Failure::ReplyTooLong)
     });
     checked.collect()

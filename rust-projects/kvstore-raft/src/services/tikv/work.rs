@@ -6,6 +6,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use percolator::{Column, LockInfo};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
@@ -251,7 +252,11 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.limit(self.view.scan(range, direction), |(key, value)| {
-            key.len().saturating_sub(SHORT_KEY_BYTES) + value.len()
+            match key.first() == Some(&Column::Lock.byte()) {
+                // The request may keep a description of each lock.
+                true => size_of::<LockInfo>() + key.len() + value.len(),
+                false => key.len().saturating_sub(SHORT_KEY_BYTES) + value.len(),
+            }
         })
     }
 
@@ -309,6 +314,21 @@ mod tests {
         let runtime = Builder::new_current_thread().build().unwrap();
         let all = runtime.block_on(async { look(&engine, count(usize::MAX)) });
         assert_eq!(all.unwrap(), 1000);
+    }
+
+    #[test]
+    fn scanned_locks_count_with_their_descriptions() {
+        use percolator::{Lock, LockKind, MvccReader, Timestamp, lock_key, scan_locks};
+
+        let (engine, used_bytes) = (MemoryEngine::new(), Arc::default());
+        let lock = Lock::new(LockKind::Pessimistic, Timestamp(1), "p".into(), 0);
+        engine.put(&lock_key(&[b'k'; 200]), &lock.encode()).unwrap();
+        let scan = |view: &dyn Reader| {
+            let all = KeyRange::all();
+            Ok(scan_locks(MvccReader::new(view), &all, Timestamp::MAX, 10)?)
+        };
+        let _kept = limited(&engine, &used_bytes, test_support::DEADLINE, scan).unwrap();
+        assert!(used_bytes.load(Ordering::Relaxed) > size_of::<LockInfo>() + 200);
     }
 
     #[test]
