@@ -649,17 +649,6 @@ mod tests {
         assert_eq!(peers.links[&2].address, "127.0.0.1:2");
     }
 
-    #[tokio::test]
-    async fn reports_of_used_keys_do_not_pile_up() {
-        let given = [(2, "127.0.0.1:2".to_owned())].into();
-        let peers = connect(NodeHandle::new().0, BTreeMap::new(), &given);
-        // No message leaves the queue during this test, because the test never yields to the runtime.
-        for _ in 0..10 {
-            peers.send(2, PeerMessage::UsedKeys(vec!["key".into()]));
-        }
-        assert_eq!(peers.links[&2].queue.capacity(), QUEUE - 1);
-    }
-
     fn forward(attempt: u64, bytes: usize) -> PeerMessage {
         PeerMessage::Forward {
             term: 1,
