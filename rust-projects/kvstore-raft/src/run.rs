@@ -194,14 +194,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
     let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);
     limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
-    let gate = peer_gate(
-        peer,
-        pages.clone(),
-        &guard,
-        &tikv,
-        connections.peers,
-        peer_memory,
-    );
+    let max_peers = connections.peers;
+    let gate = peer_gate(peer, pages.clone(), &guard, &tikv, max_peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
         services.spawn(metrics_gate(pages, &inbox, connections.monitoring).serve(listener));

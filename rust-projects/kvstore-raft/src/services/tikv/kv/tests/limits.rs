@@ -317,7 +317,6 @@ async fn no_request_gives_a_lock_an_endless_lifetime() {
         primary_lock: key('x', "d"),
         start_version,
         advise_lock_ttl: u64::MAX,
-        ..Default::default()
     };
     transactional::heartbeat(store, heartbeat).await.unwrap();
     assert_limited().await;
