@@ -1,6 +1,6 @@
 //! The model test on a disk that fails: batches, submits and compaction, with clean reopens, killed processes, power
 //! cuts and failed syncs in any order. After each of these, the log engine contains exactly the changes up to one of
-//! the attempted batches, including all batches that it had promised to keep.
+//! the attempted batches, including all batches that it had promised to keep. Snapshots do not change.
 
 // The lint's own exception for tests covers only functions with `#[test]`, not their helpers.
 #![allow(clippy::unwrap_used)]
@@ -12,8 +12,11 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use storage::file::fault::{CrashMode, Fault, FaultFs, Operation, Tearing};
 use storage::kvs::{LogEngine, Options};
-use storage::{Batch, Durability, Engine, Error, KeyRange, Op, SyncPolicy};
+use storage::{Batch, Durability, Engine, Error, KeyRange, Op, Reader, Snapshots, SyncPolicy};
 use support::{Map, apply, content, open_with};
+
+/// Maximum number of open snapshots.
+const SNAPSHOTS: usize = 3;
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -22,6 +25,8 @@ enum Step {
     Sync,
     /// Runs compaction and other background work.
     Maintain,
+    /// Replaces or drops one of the open snapshots.
+    Snapshot(usize, bool),
     Reopen,
     /// The process is killed; the page cache survives.
     Kill,
@@ -62,6 +67,7 @@ fn step() -> impl Strategy<Value = Step> {
         6 => ops().prop_map(Step::Submit),
         2 => Just(Step::Sync),
         3 => Just(Step::Maintain),
+        3 => (0..SNAPSHOTS, any::<bool>()).prop_map(|(at, opens)| Step::Snapshot(at, opens)),
         1 => Just(Step::Reopen),
         1 => Just(Step::Kill),
         2 => (crash_mode(), tearing).prop_map(|(mode, tearing)| Step::PowerCut(mode, tearing)),
@@ -90,6 +96,8 @@ struct Run {
     opened_at: (u64, usize),
     /// Index of the last state that must survive a power cut.
     durable: usize,
+    /// The open snapshots, each with the index of its state.
+    snapshots: [Option<(Box<dyn Reader + Send + Sync>, usize)>; SNAPSHOTS],
 }
 
 impl Run {
@@ -102,6 +110,7 @@ impl Run {
             states: vec![Map::new()],
             opened_at: (0, 0),
             durable: 0,
+            snapshots: Default::default(),
         }
     }
 
@@ -163,7 +172,16 @@ impl Run {
                 assert_eq!(seen, self.states[self.acknowledged()]);
             }
             Step::Sync => self.durable = self.index(self.engine().sync().unwrap()),
-            Step::Maintain => self.engine().maintain().unwrap(),
+            Step::Maintain => {
+                self.engine().maintain().unwrap();
+                for (snapshot, state) in self.snapshots.iter().flatten() {
+                    assert_eq!(content(&**snapshot), self.states[*state]);
+                }
+            }
+            Step::Snapshot(at, opens) => {
+                let snapshot = || (self.engine().snapshot().unwrap(), self.acknowledged());
+                self.snapshots[at] = opens.then(snapshot);
+            }
             Step::Reopen => {
                 self.engine.take().unwrap().close().unwrap();
                 self.durable = self.states.len() - 1;
@@ -216,6 +234,7 @@ impl Run {
 
     /// Continues with `disk`, which must hold the state with index `least` or a later one.
     fn restart(&mut self, disk: FaultFs, least: usize) {
+        self.snapshots = Default::default();
         drop(self.engine.take());
         self.disk = disk;
         let engine = open(&self.disk, self.policy);
