@@ -25,7 +25,7 @@ use crate::{Error, Result, Seq, SyncPolicy, Usage};
 const SPARE_FROM: usize = 16 << 10;
 /// Length in bytes up to which the memory of a written frame is reused.
 const SPARE_MOST: usize = 1 << 20;
-/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the background thread begins to
+/// Under the policies `Interval` and `Never`, the number of unsynced bytes at which the sync thread begins to
 /// sync, so that a later sync is short.
 const WRITE_BEHIND: u64 = 8 << 20;
 /// Maximum number of bytes that may wait for the committer before a writer commits them itself.

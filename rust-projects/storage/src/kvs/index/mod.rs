@@ -330,7 +330,7 @@ impl Index {
         for right_at in leaf_at.max(1)..mid.children.len().min(leaf_at + 2) {
             let [left, right] = [right_at - 1, right_at].map(|at| mid.children[at].load());
             if left.len() + right.len() <= LEAF_MAX / 2 {
-                let joined = left.sorted().joined(&right.sorted(), &positions());
+                let joined = left.listed().joined(&right.listed(), &positions());
                 let child = (mid.bound(right_at - 1).into(), Arc::new(joined));
                 return replace(mid.splice(right_at - 1, 2, &[child]));
             }

@@ -142,7 +142,7 @@ impl Listed<'_> {
         leaf.finish()
     }
 
-    /// Merges this leaf and `right` into one. All keys of this leaf must be less than those of `right`.
+    /// Merges this leaf and `right` into one.
     pub(in crate::kvs::index) fn joined(&self, right: &Self, positions: &Positions) -> Leaf {
         let words = self.words(0, self.len) + right.words(0, right.len);
         let mut leaf = LeafBuilder::new(self.len + right.len, words, ROOM);
