@@ -106,8 +106,9 @@ fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
     let target = data_dir.join(DIR_NAME);
     let (new, old) = (data_dir.join(NEW_DIR_NAME), data_dir.join(OLD_DIR_NAME));
     // The lock fails while `kvs-admin` copies the old backup.
-    let old_lock = Identity::read(&RealFs, &target)?
-        .map(|_| RealFs.lock_dir(&target))
+    let old_lock = RealFs
+        .exists(&target)?
+        .then(|| RealFs.lock_dir(&target))
         .transpose()?;
     remove(&new)?;
     let saved = engine.checkpoint(&new).and_then(|()| {

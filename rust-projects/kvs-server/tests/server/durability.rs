@@ -225,6 +225,28 @@ fn bgsave_replaces_the_backup_with_the_current_data() {
 }
 
 #[test]
+fn bgsave_replaces_a_partly_deleted_backup() {
+    let dir = tempfile::tempdir().unwrap();
+    let server = Server::start(dir.path(), &[]);
+    let mut db = server.connect();
+    let () = db.set("key", 1).unwrap();
+    let (_, data_dir): (String, String) = redis::cmd("CONFIG")
+        .arg(&["GET", "dir"])
+        .query(&mut db)
+        .unwrap();
+    let backup = std::path::Path::new(&data_dir).join("bgsave");
+    std::fs::create_dir(&backup).unwrap();
+    std::fs::write(backup.join("LOCK"), "").unwrap();
+    server
+        .raw()
+        .ask(b"BGSAVE\r\n", b"+Background saving started\r\n");
+    until("the end of the backup", || {
+        (server.info("rdb_bgsave_in_progress") == 0).then_some(())
+    });
+    assert_eq!(Server::start(&backup, &[]).keys(), 1);
+}
+
+#[test]
 fn start_removes_the_files_of_an_interrupted_bgsave() {
     let dir = tempfile::tempdir().unwrap();
     let server = Server::start(dir.path(), &[]);
