@@ -24,6 +24,7 @@ const FILTER_BYTES: usize = 2 << 20;
 pub struct LocalState {
     pub(crate) cursors: Mutex<Cursors>,
     /// A Bloom filter with one hash function. It contains all keys that have an expiry entry or chunks, and is allocated for the first such key.
+    /// Deleted keys stay in it until the next [`LocalState::load`]. A false positive only makes SET read the old head.
     filter: OnceLock<Mutex<Vec<u8>>>,
     /// True if the filter was built from the stored data.
     is_loaded: bool,
