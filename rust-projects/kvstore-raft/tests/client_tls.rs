@@ -6,7 +6,7 @@
 mod certificates;
 mod support;
 
-use std::io::Read;
+use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::process::Command;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use certificates::{Authority, Files};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 use support::place;
 use test_support::{DEADLINE, Place, Process, private_file, skip, until};
 use wire::{Client, Reply};
@@ -37,6 +37,10 @@ fn node(place: &Place, authority: &Authority, asks: bool, others: &[String]) -> 
 
 /// Connects as a client that trusts the CA in `files`. If `shows` is true, the client shows the certificate in `files`.
 fn connect(port: u16, files: &Files, shows: bool) -> Tls {
+    Client::new(open(port, &client_config(files, shows)))
+}
+
+fn client_config(files: &Files, shows: bool) -> Arc<ClientConfig> {
     let mut roots = RootCertStore::empty();
     roots
         .add(CertificateDer::from_pem_file(&files.ca).unwrap())
@@ -46,21 +50,24 @@ fn connect(port: u16, files: &Files, shows: bool) -> Tls {
         .with_safe_default_protocol_versions()
         .unwrap()
         .with_root_certificates(roots);
-    let config = match shows {
+    Arc::new(match shows {
         false => builder.with_no_client_auth(),
         true => {
             let chain = vec![CertificateDer::from_pem_file(&files.cert).unwrap()];
             let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
             builder.with_client_auth_cert(chain, key).unwrap()
         }
-    };
+    })
+}
+
+fn open(port: u16, config: &Arc<ClientConfig>) -> StreamOwned<ClientConnection, TcpStream> {
     let name = ServerName::try_from("localhost").unwrap();
-    let session = ClientConnection::new(Arc::new(config), name).unwrap();
+    let session = ClientConnection::new(Arc::clone(config), name).unwrap();
     let stream = until("the node listens", || {
         TcpStream::connect(("127.0.0.1", port)).ok()
     });
     stream.set_read_timeout(Some(DEADLINE)).unwrap();
-    Client::new(StreamOwned::new(session, stream))
+    StreamOwned::new(session, stream)
 }
 
 /// Sends a request. Repeats it until the node knows a leader.
@@ -106,6 +113,21 @@ fn client_without_a_certificate_of_the_client_ca_is_refused() {
     others.trust(&[&authority]);
     let answered = connect(place.port(1), &others, true).call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
+}
+
+/// A resumed session would skip the check of the client's certificate, which may have expired since the first connection.
+#[test]
+fn tls_sessions_are_not_resumed() {
+    let place = place(1, 1);
+    let authority = Authority::new("for clients");
+    let _node = node(&place, &authority, true, &[]);
+    let config = client_config(&authority.issue(place.path(), "client"), true);
+    for _ in 0..2 {
+        let mut stream = open(place.port(1), &config);
+        stream.write_all(b"PING\r\n").unwrap();
+        stream.read_exact(&mut [0; b"+PONG\r\n".len()]).unwrap();
+        assert_eq!(stream.conn.handshake_kind(), Some(HandshakeKind::Full));
+    }
 }
 
 #[test]

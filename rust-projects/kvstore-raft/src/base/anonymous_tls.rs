@@ -11,7 +11,7 @@ use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::tls::{MEMBER_PROTOCOL, client_builder, member_connector, server_builder};
+use super::tls::{MEMBER_PROTOCOL, acceptor, client_builder, member_connector, server_builder};
 
 /// The server side. TLS requires a key and a certificate, so it uses a random key and one byte in place of the certificate.
 pub(super) static ACCEPTOR: LazyLock<TlsAcceptor> = LazyLock::new(|| {
@@ -24,7 +24,7 @@ pub(super) static ACCEPTOR: LazyLock<TlsAcceptor> = LazyLock::new(|| {
         .with_no_client_auth()
         .with_cert_resolver(Arc::new(key));
     config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec()];
-    Arc::new(config).into()
+    acceptor(config)
 });
 
 /// The client side.

@@ -148,7 +148,7 @@ impl Mutual {
             .ca_certificate(Certificate::from_pem(ca_pem))
             .identity(Identity::from_pem(cert_pem, key_pem));
         Ok(Self {
-            server: Arc::new(server).into(),
+            server: acceptor(server),
             client,
             member: member_connector(member),
             certificate,
@@ -238,7 +238,7 @@ impl ClientTlsFiles {
         let server = builder
             .with_single_cert(chain, private)
             .map_err(|error| unfit(&error, "--client-tls-key", cert, key))?;
-        Ok(Some(Arc::new(server).into()))
+        Ok(Some(acceptor(server)))
     }
 }
 
@@ -278,6 +278,13 @@ pub(super) fn server_builder() -> ConfigBuilder<ServerConfig, WantsVerifier> {
     ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("the provider has suites for TLS 1.3")
+}
+
+/// Returns an acceptor that resumes no sessions. A resumed session would skip the check of the client's certificate, which may have expired.
+pub(super) fn acceptor(mut config: ServerConfig) -> TlsAcceptor {
+    config.session_storage = Arc::new(rustls::server::NoServerSessionStorage {});
+    config.send_tls13_tickets = 0;
+    Arc::new(config).into()
 }
 
 pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
