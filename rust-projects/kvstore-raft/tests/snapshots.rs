@@ -173,6 +173,30 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
 }
 
 #[test]
+fn write_that_does_not_fit_into_the_log_blocks_no_others() {
+    for count in [1, 3] {
+        let place = place(count, count);
+        let disks = (1..=count).map(|id| SmallDisk::mount(&place.data_dir(id), 64));
+        let Ok(disks) = disks.collect::<Result<Vec<_>, _>>() else {
+            return test_support::skip("no small disk can be mounted");
+        };
+        let _nodes: Vec<_> = (1..=count).map(|id| start(&place, id)).collect();
+        for id in 1..=count {
+            assert_eq!(place.ask(id, &["SET", &id.to_string(), "x"]), Reply::OK);
+        }
+        for disk in &disks {
+            disk.forbid_new_files().unwrap();
+        }
+        // The leader accepts this value, but it needs a new segment of the log.
+        let request = ["SET", "large", &"x".repeat(2 << 20)];
+        let reply = call(&mut connect(place.port(leader(place.port(1)))), &request);
+        assert!(format!("{reply:?}").contains("UNKNOWN"), "{reply:?}");
+        assert_eq!(place.ask(1, &["DBSIZE"]), Reply::Integer(count as i64));
+        assert_eq!(place.ask(count, &["FLUSHALL"]), Reply::OK);
+    }
+}
+
+#[test]
 fn old_state_is_deleted_only_if_a_majority_has_the_data() {
     let place = place(3, 3);
     let Ok(_disk) = SmallDisk::mount(&place.data_dir(3), 32) else {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use crate::leader::Leader;
 use crate::log::Log;
-use crate::progress::FlowControl;
+use crate::progress::{FlowControl, State};
 use crate::random::Random;
 use crate::writes::Writes;
 use crate::{
@@ -221,6 +221,7 @@ impl Core {
             Input::Change { voters, learners } => self.change(voters, learners),
             Input::Read { id } => self.read(id),
             Input::Transfer(to) => self.transfer(to),
+            Input::Resign => self.resign(),
             Input::Persisted(number) => self.persisted(number),
             Input::SnapshotTaken(snapshot) => self.snapshot_taken(snapshot),
             Input::SnapshotSent { to, delivered } => self.snapshot_sent(to, delivered),
@@ -489,6 +490,7 @@ impl Core {
                     matched: progress.matched,
                     heard: progress.heard,
                     round: progress.round,
+                    gets_snapshot: matches!(progress.state, State::Snapshot(_)),
                 })
         })
     }
@@ -514,4 +516,6 @@ pub struct PeerProgress {
     pub heard: Time,
     /// Number of the latest round of heartbeats that the member has answered.
     pub round: u64,
+    /// True while the leader sends a snapshot to the member.
+    pub gets_snapshot: bool,
 }

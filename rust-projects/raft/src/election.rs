@@ -156,6 +156,23 @@ impl Core {
         self.leader = leader;
     }
 
+    /// Steps down, and forgets the uncommitted entries of this term.
+    ///
+    /// This is as safe as a crash before these entries were durable. This server has not acknowledged them to another leader, and it never
+    /// leads in this term again, so no commit will count its copies. It keeps entries of earlier terms, because they may be committed. The
+    /// forgotten entries stay on the disk until others replace them; after a restart they are ordinary uncommitted entries again.
+    pub(crate) fn resign(&mut self) {
+        let RoleState::Leader(leader) = &self.part else {
+            return;
+        };
+        let first = leader.first_of_term.max(self.committed + 1);
+        self.become_follower(self.hard_state.term, None);
+        self.log.truncate(first);
+        self.writes.overwrite(first);
+        // Let the other servers campaign first: a leader without the entries of earlier terms replaces them.
+        self.election_deadline += self.config.election_timeout + self.config.election_spread;
+    }
+
     fn fail_reads(&mut self, reads: Reads) {
         for Question { from, id } in reads.into_questions() {
             // Only reads of this server's own clients fail here. The other servers fail their reads when they learn of the new term.

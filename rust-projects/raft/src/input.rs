@@ -35,6 +35,8 @@ pub enum Input {
     },
     /// A request to transfer leadership to the voter with this id. If it is refused, the reason is in [`Outputs::proposed`].
     Transfer(NodeId),
+    /// A request to step down, because the followers cannot store the uncommitted entries. The leader forgets those that it has appended itself.
+    Resign,
     /// All writes up to this number are durable. One such input can confirm several writes, and it may come late.
     Persisted(WriteNumber),
     /// The state machine has a snapshot that can be sent.

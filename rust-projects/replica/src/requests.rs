@@ -401,7 +401,23 @@ impl Replica {
             .pending
             .iter()
             .filter(|(_, pending)| pending.next_try <= now);
-        let due: Vec<_> = due.map(|(&sequence, _)| sequence).collect();
+        let mut due: Vec<_> = due.map(|(&sequence, _)| sequence).collect();
+        if self.is_leader() && self.has_little_room() {
+            due.retain(|&sequence| self.admit_again(sequence));
+        }
         self.give(&due)
+    }
+
+    /// Returns false, and postpones the request, if this leader would propose it although the disks no longer have room for it.
+    fn admit_again(&mut self, sequence: u64) -> bool {
+        let pending = &self.requests.pending[&sequence];
+        let is_proposed = pending.given == Some((self.core.hard_state().term, self.core.id()));
+        if is_proposed || self.admit_request(&pending.request.clone()).is_ok() {
+            return true;
+        }
+        if let Some(pending) = self.requests.pending.get_mut(&sequence) {
+            pending.next_try = self.now.time + self.settings.retry;
+        }
+        false
     }
 }

@@ -1,14 +1,15 @@
 //! Disk space: refuses writes before the disk is full, and shortens the log if space is scarce or the server is idle.
 //!
 //! A committed entry cannot be refused, and a deletion cannot overtake it. So the leader proposes a write only if the leader and a majority have room
-//! for it. If a disk is full nevertheless, its server accepts and applies no more entries until it has space again.
+//! for it. If a disk is full nevertheless, its server accepts and applies no more entries until it has space again. A leader
+//! whose entries no majority can store steps down, so that they do not block deletions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
 use commands::{Command, CommandKind, Version};
-use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Time};
+use raft::{Entry, Index, Input, Message, NodeId, Payload, Refused, Term, Time};
 use storage::kvs::Purpose;
 use storage::{Batch, Error, Limits, Op};
 
@@ -37,6 +38,10 @@ const IDLE_BYTES: u64 = 64 << 10;
 /// A small amount of disk space, in bytes. Space is scarce if the room is below this amount. The server does not trim an idle log or change the
 /// leader to gain less than this amount.
 const SMALL_BYTES: u64 = 1 << 20;
+/// Maximum size in bytes of a write that may use the whole reserve. Larger writes count as deletions of single keys.
+const MAX_ESSENTIAL_BYTES: u64 = 4 << 10;
+/// Number of checks, one per election timeout, after which a leader without progress steps down.
+const STALL_CHECKS: u32 = 4;
 /// The engine key of the safe points of TiKV's garbage collection. User keys never begin with this byte.
 pub const SAFE_POINTS_KEY: &[u8] = b"s";
 /// The first byte of the engine keys of locks, as in the crate `percolator`.
@@ -86,6 +91,18 @@ pub(crate) struct Disks {
     busy: (Time, u64),
     /// The time at which the log may be shortened next, and the last entry that may then be removed.
     next_trim: (Time, Index),
+    stall: Option<Stall>,
+}
+
+/// A period in which a majority has stored none of the leader's uncommitted entries.
+#[derive(Clone, Copy, Debug)]
+struct Stall {
+    /// The leader's term, and the last entry that a majority has stored.
+    stored: (Term, Index),
+    /// Number of checks at which a majority had answered a new heartbeat.
+    checks: u32,
+    /// The time of the last check, and the latest round of heartbeats at that time.
+    checked: (Time, u64),
 }
 
 impl Disks {
@@ -152,7 +169,47 @@ impl Replica {
             // If the transfer fails, the next refused write starts another one.
             let _ = self.propose(Input::Transfer(to))?;
         }
+        if self.is_stalled() {
+            self.drive(Input::Resign)?;
+        }
         Ok(())
+    }
+
+    /// Returns true if a majority keeps answering this leader's heartbeats, but stores no entries. A slow disk or network is not such a
+    /// stall, because it delays the heartbeats too.
+    fn is_stalled(&mut self) -> bool {
+        let (earlier, core) = (self.disks.stall.take(), &self.core);
+        let (term, committed) = (core.hard_state().term, core.committed());
+        if !self.is_leader() || committed == core.last().index || !self.has_little_room() {
+            return false;
+        }
+        let members = core.configuration().1;
+        let peer = |node| core.progress().find(|peer| peer.node == node);
+        let stored = members.quorum(|node| peer(node).map_or(0, |peer| peer.matched));
+        let (stored, checked) = (
+            (term, stored.unwrap_or(0)),
+            (self.now.time, core.heartbeat_round()),
+        );
+        let mut stall = earlier
+            .filter(|stall| stall.stored == stored)
+            .unwrap_or(Stall {
+                stored,
+                checks: 0,
+                checked,
+            });
+        // If followers lack committed entries, the next leader could not commit either. Unlike this leader, it could not even answer reads.
+        let answers_reads = core.term_at(committed) == Some(term);
+        let answered = members.quorum(|node| match peer(node) {
+            _ if node == core.id() => u64::MAX,
+            Some(peer) if peer.gets_snapshot || (answers_reads && peer.matched < committed) => 0,
+            peer => peer.map_or(0, |peer| peer.round),
+        });
+        let (time, round) = stall.checked;
+        if answered > Some(round) && self.now.time >= time + self.settings.raft.election_timeout {
+            (stall.checks, stall.checked) = (stall.checks + 1, checked);
+        }
+        self.disks.stall = Some(stall);
+        stall.checks >= STALL_CHECKS
     }
 
     /// Returns the maximum size in bytes of the compacted entries that are kept for a follower. If clients write more than the size of the data
@@ -234,12 +291,14 @@ impl Replica {
         if spent + bytes > room {
             match purpose(self) {
                 Purpose::Growth => {}
+                Purpose::Essential if bytes <= MAX_ESSENTIAL_BYTES => {
+                    (spent, room) = (0, room + SMALL_BYTES);
+                }
                 // Do not wait for earlier writes that cannot be applied: this deletion may make room for them.
-                Purpose::Deletion if self.disks.apply_again.is_some() => {
+                _ if self.disks.apply_again.is_some() => {
                     (spent, room) = (0, own.reserved_for_deletions / 2);
                 }
-                Purpose::Deletion => room += own.reserved_for_deletions / 2,
-                Purpose::Essential => (spent, room) = (0, room + SMALL_BYTES),
+                _ => room += own.reserved_for_deletions / 2,
             }
         }
         if bytes > room {

@@ -62,6 +62,21 @@ impl SmallDisk {
         }
     }
 
+    /// Lets the creation of files fail as on a full disk, although the disk reports free space.
+    ///
+    /// # Errors
+    /// I/O errors.
+    pub fn forbid_new_files(&self) -> io::Result<()> {
+        let disk = statvfs(&self.dir)?;
+        let options = format!("remount,nr_inodes={}", disk.f_files - disk.f_ffree);
+        let mut mount = Command::new("mount");
+        let status = mount.args(["-o", &options]).arg(&self.dir).status()?;
+        match status.success() {
+            true => Ok(()),
+            false => Err(io::Error::other(format!("`mount`: {status}"))),
+        }
+    }
+
     /// Frees the space again.
     ///
     /// # Errors

@@ -16,6 +16,9 @@ use replica::{Space, Staging, StateEngine};
 use storage::file::FileSystem;
 use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 
+/// A larger write to the log must leave this many bytes of the reserve, so that a deletion can follow it.
+const LAST_RESERVE_BYTES: u64 = 256 << 10;
+
 /// The engines of a data directory.
 #[derive(Debug, Clone)]
 pub(crate) struct StateDirs(Arc<Inner>);
@@ -185,6 +188,23 @@ impl StateDirs {
             result => Ok(result),
         });
         Ok(written.ok().transpose()?.is_some())
+    }
+
+    /// Like [`StateDirs::write_log`], for `bytes` bytes of entries. Does not use the reserve if it is too small for them: another program
+    /// could take the freed space.
+    pub(crate) fn append_log<T>(
+        &self,
+        bytes: u64,
+        mut append: impl FnMut() -> raft_log::Result<T>,
+    ) -> raft_log::Result<bool> {
+        match append() {
+            Err(raft_log::Error::DiskFull { .. }) => {}
+            appended => return appended.map(|_| true),
+        }
+        let available = self.0.options.files.space(&self.0.dir).available;
+        let usable = available.saturating_add(self.0.reserve.usable_bytes(Purpose::Essential));
+        let may_fit = bytes <= LAST_RESERVE_BYTES || bytes + LAST_RESERVE_BYTES <= usable;
+        Ok(may_fit && self.write_log(append)?)
     }
 
     /// Creates an empty engine beside the one in use.

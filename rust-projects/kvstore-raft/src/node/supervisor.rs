@@ -1,4 +1,4 @@
-//! Starts the node's thread, and repairs a damaged state with the help of a peer.
+//! Starts the node's thread, restarts it if its log has no space, and repairs a damaged state with the help of a peer.
 //!
 //! A repair stops the replica, replaces the whole state by a snapshot of a peer, and starts the replica again. For Raft, this is the same as a
 //! restart: the log and the vote stay. Copying only the damaged value would be wrong, because the peer may already have a newer one.
@@ -52,6 +52,14 @@ impl Supervisor {
         let mut ever_applied = 0;
         loop {
             let error = match self.run_replica(&mut ever_applied) {
+                Err(NodeError::NoSpaceForLog) if self.incoming.is_stop_requested() => {
+                    return Ok(Stop::Asked);
+                }
+                // For Raft, this is the same as a crash before the entries were durable.
+                Err(error @ NodeError::NoSpaceForLog) => {
+                    tracing::warn!(%error, "dropping the unwritten entries: delete keys or add disk space");
+                    continue;
+                }
                 Err(error) if error.needs_new_state() => error,
                 ended => return ended,
             };

@@ -41,6 +41,8 @@ const MAX_BATCH: usize = 4096;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
 /// Maximum time that the thread waits for a request, and usual time between two measurements of the disk space.
 const MAX_WAIT: Duration = Duration::from_millis(100);
+/// Time for which writes to the log wait for disk space, which a purge may free. Then the replica restarts without them.
+const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_ROOM: u64 = 1 << 20;
 
@@ -62,6 +64,9 @@ pub enum NodeError {
     /// The state is outdated, and the disk has no space for the leader's snapshot beside it.
     #[error("the disk has no space for the leader's snapshot in addition to the old state")]
     NoSpaceForSnapshot,
+    /// The disk has no space for writes to the log. They are not durable, so the node has not acknowledged them.
+    #[error("the disk has no space for new entries of the Raft log")]
+    NoSpaceForLog,
     /// The log or the state machine cannot be opened.
     #[error(transparent)]
     DataDir(#[from] DataDirError),
@@ -104,6 +109,7 @@ pub(crate) struct Node {
     states: StateDirs,
     /// The writes that the log has not accepted yet. While the disk is full, they wait here, and a purge waits in `purge`.
     unwritten: Vec<(raft_log::GroupId, raft::Write)>,
+    unwritten_since: Option<Instant>,
     purge: Option<(raft::LogId, raft::Configuration)>,
     /// Time of the last measurement of the disk space, and the last applied entry at that time.
     measured: Option<(Duration, Index)>,
@@ -162,6 +168,7 @@ impl Node {
             log,
             states,
             unwritten: Vec::new(),
+            unwritten_since: None,
             purge: None,
             measured: None,
             is_disk_full: false,
@@ -190,9 +197,10 @@ impl Node {
         self.applied_before_repair = *ever_applied;
         let ended = self.serve();
         *ever_applied = (*ever_applied).max(self.replica.machine().applied().index);
-        let why = ended?;
-        self.close()?;
-        Ok(why)
+        if matches!(ended, Ok(_) | Err(NodeError::NoSpaceForLog)) {
+            self.close()?;
+        }
+        ended
     }
 
     fn serve(&mut self) -> Result<Stop, NodeError> {
@@ -462,21 +470,8 @@ impl Node {
                 self.load(to, indexes);
             }
         }
-        let last = writes.last().map(|(_, write)| write.number);
-        if let Some(number) = last {
-            let metrics = self.inbox.metrics();
-            if !self.states.write_log(|| self.log.append(&writes))? {
-                self.unwritten = writes;
-                return Ok(());
-            }
-            metrics.log_appends.add(1);
-            let entries = writes.iter().map(|(_, write)| write.entries.len() as u64);
-            metrics.log_entries.add(entries.sum());
-            let began = Instant::now();
-            self.log.sync()?;
-            metrics.log_sync.observe(began.elapsed());
-            self.step(Event::Persisted(number))?;
-        }
+        self.append(writes)?;
+        // A purge concerns only durable entries, so it can overtake the unwritten ones and make room for them.
         if let Some((last, configuration)) = &self.purge {
             let purge = || {
                 self.log.purge(&[(GROUP, *last, configuration.clone())])?;
@@ -486,7 +481,32 @@ impl Node {
                 self.purge = None;
             }
         }
-        Ok(())
+        match self.unwritten_since {
+            Some(since) if since.elapsed() >= MAX_UNWRITTEN_TIME => Err(NodeError::NoSpaceForLog),
+            _ => Ok(()),
+        }
+    }
+
+    /// Appends `writes` to the log and syncs it. Keeps them in `unwritten` if the disk is too full.
+    fn append(&mut self, writes: Vec<(raft_log::GroupId, raft::Write)>) -> Result<(), NodeError> {
+        let Some(number) = writes.last().map(|(_, write)| write.number) else {
+            return Ok(());
+        };
+        let entries = || writes.iter().flat_map(|(_, write)| &write.entries);
+        let bytes = entries().map(raft::Entry::size).sum::<usize>() as u64;
+        if !self.states.append_log(bytes, || self.log.append(&writes))? {
+            self.unwritten = writes;
+            self.unwritten_since.get_or_insert_with(Instant::now);
+            return Ok(());
+        }
+        self.unwritten_since = None;
+        let metrics = self.inbox.metrics();
+        metrics.log_appends.add(1);
+        metrics.log_entries.add(entries().count() as u64);
+        let began = Instant::now();
+        self.log.sync()?;
+        metrics.log_sync.observe(began.elapsed());
+        self.step(Event::Persisted(number))
     }
 
     /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns the refusal that a busy peer would

@@ -120,3 +120,24 @@ fn replaced_uncommitted_entry_is_never_applied() {
     assert_eq!(lost, Ok(LogId::new(1, 2)));
     assert!((1..=3).all(|server| cluster.commands(server) == ["kept"]));
 }
+
+/// Not in the paper. An entry of an earlier term may be committed although this leader does not know it.
+#[test]
+fn resigning_leader_forgets_only_its_uncommitted_entries() {
+    for (acknowledging, kept) in [(&[2][..], &[1, 1][..]), (&[2, 3], &[1, 1, 2])] {
+        let mut cluster = leader();
+        cluster.propose(1, "large").unwrap();
+        cluster.persist(1);
+        for &other in acknowledging {
+            acknowledge(&mut cluster, other, 3);
+        }
+        cluster.input(1, raft::Input::Resign);
+        // Late acknowledgements must not commit the forgotten entries.
+        for other in 2..=5 {
+            acknowledge(&mut cluster, other, 4);
+        }
+        assert_eq!(cluster.role(1), raft::Role::Follower);
+        assert_eq!(cluster.terms(1), kept);
+        assert!(cluster.core(1).committed() <= cluster.core(1).last().index);
+    }
+}

@@ -14,7 +14,7 @@ use storage::{Batch, Direction, KeyRange};
 use wire::Reply;
 
 use crate::set;
-use crate::support::{Cluster, one};
+use crate::support::{Cluster, one, request};
 
 const FULL: Option<Answer> = Some(Answer::Refused(Refused::DiskFull));
 const AMPLE: u64 = 1 << 40;
@@ -393,4 +393,77 @@ fn value_with_many_chunks_expires_on_a_full_disk() {
     let read = cluster.read(1, "GET small");
     cluster.pass(100);
     assert_eq!(cluster.answer(read), Some(one(Reply::Null)));
+}
+
+#[test]
+fn large_request_with_flushall_cannot_use_the_whole_reserve() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    measure(&mut cluster, &[1], 0);
+    let mut large = request("FLUSHALL");
+    large.extend(request(&format!("ECHO {}", "x".repeat(50_000))));
+    let answer = cluster.ask(|client| Event::Write(vec![(client, large)]));
+    assert_eq!(Some(answer), FULL);
+}
+
+/// Lets `node` send a write that the leader accepts just after the disks of its followers have become full.
+fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
+    let leader = cluster.leader();
+    let cut_off = std::mem::replace(&mut cluster.cut_off, [leader].into());
+    for follower in (1..=3).filter(|&node| node != leader) {
+        cluster.step(follower, Event::Space(Space::default()));
+    }
+    cluster.pass(0);
+    cluster.cut_off = cut_off;
+    cluster.write(node, &set(50_000));
+}
+
+/// Lets `ms` milliseconds pass while all disks are full.
+fn stay_full(cluster: &mut Cluster, ms: u64) {
+    for _ in 0..ms / 100 {
+        measure(cluster, &[1, 2, 3], 0);
+    }
+}
+
+#[test]
+fn entry_that_no_follower_can_store_blocks_no_deletions() {
+    for case in ["leader", "forwarded", "one is down", "earlier term"] {
+        let mut cluster = Cluster::new(|_| {});
+        let (leader, follower) = (cluster.leader(), cluster.follower());
+        write(&mut cluster, leader, "SET small 1");
+        if case == "one is down" {
+            cluster.cut_off.insert(follower % 3 + 1);
+        }
+        let origin = if case == "forwarded" {
+            follower
+        } else {
+            leader
+        };
+        write_while_followers_fill_up(&mut cluster, origin);
+        if case == "earlier term" {
+            cluster.restart(leader, |settings| {
+                settings.raft.election_timeout /= 2;
+                settings.raft.election_spread /= 100;
+            });
+        }
+        stay_full(&mut cluster, 3000);
+        let answer = write(&mut cluster, follower, "DEL small");
+        assert_eq!(answer, Some(one(Reply::Integer(1))), "{case}");
+        let read = cluster.read(leader, "DBSIZE");
+        cluster.pass(100);
+        assert_eq!(cluster.answer(read), Some(one(Reply::Integer(0))), "{case}");
+    }
+}
+
+#[test]
+fn leader_stays_if_a_full_follower_lacks_committed_entries() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, full) = (cluster.leader(), cluster.follower());
+    measure(&mut cluster, &[full], 0);
+    write(&mut cluster, leader, &set(50_000));
+    cluster.cut_off.insert(full % 3 + 1);
+    cluster.write(leader, "FLUSHALL");
+    stay_full(&mut cluster, 3000);
+    let read = cluster.read(leader, "DBSIZE");
+    cluster.pass(100);
+    assert_eq!(cluster.answer(read), Some(one(Reply::Integer(1))));
 }
