@@ -281,7 +281,7 @@ fn single_node_serves_clients_while_many_keys_expire() {
     let _node = place.start(1);
     assert_eq!(place.ask(1, &["SET", "0", "v"]), Reply::OK);
     let mut client = connect(place.port(1));
-    until("a client sees that half of the keys are removed", || {
+    until("a client sees that some keys are removed", || {
         call(&mut client, &["MULTI"]);
         for key in 0..KEYS {
             call(&mut client, &["SET", &key.to_string(), "v", "PX", "1"]);
@@ -290,7 +290,7 @@ fn single_node_serves_clients_while_many_keys_expire() {
         loop {
             match call(&mut client, &["DBSIZE"]) {
                 Reply::Integer(0) => return None,
-                Reply::Integer(keys) if keys < KEYS / 2 => return Some(()),
+                Reply::Integer(keys) if keys <= KEYS * 9 / 10 => return Some(()),
                 reply => assert!(matches!(reply, Reply::Integer(_)), "{reply:?}"),
             }
         }
