@@ -190,15 +190,16 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     services.spawn(watch_certificates(&guard, &inbox));
     let states = Arc::new(OnceLock::new());
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
-    let pages = http::pages(inbox.clone(), config.election_timeout);
+    // The requests for one set of pages wait for each other. Each port has its own set, so that the metrics port never waits for `tikv`.
+    let pages = || http::pages(inbox.clone(), config.election_timeout);
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
     let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);
     limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
     let max_peers = connections.peers;
-    let gate = peer_gate(peer, pages.clone(), &guard, &tikv, max_peers, peer_memory);
+    let gate = peer_gate(peer, pages(), &guard, &tikv, max_peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
-        services.spawn(metrics_gate(pages, &inbox, connections.monitoring).serve(listener));
+        services.spawn(metrics_gate(pages(), &inbox, connections.monitoring).serve(listener));
     }
     tracing::info!(id = config.id, addr = %config.addr, peer_addr = %config.peer_addr, "listening");
     let member = tokio::select! {

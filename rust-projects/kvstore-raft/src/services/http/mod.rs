@@ -8,7 +8,7 @@
 //!
 //! # What it guarantees
 //!
-//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. Clients of these pages cause at most one waiting
+//! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. The clients of one port cause at most one waiting
 //! request to the node's thread. Simultaneous requests share one result, so a flood of them does not delay heartbeats.
 //!
 //! # Limits
