@@ -15,7 +15,6 @@ pub(crate) fn decode(lua: &Lua, text: &[u8], guard: &Guard) -> mlua::Result<Valu
         lua,
         guard,
         failure,
-        after_number: &Cell::new(text),
     };
     let value = builder.deserialize(&mut parser);
     value
@@ -32,8 +31,6 @@ struct Builder<'a> {
     guard: &'a Guard,
     /// The Lua error that stopped the parser.
     failure: &'a Cell<Option<mlua::Error>>,
-    /// The text after the last number that was converted.
-    after_number: &'a Cell<&'a [u8]>,
 }
 
 impl Builder<'_> {
@@ -44,26 +41,6 @@ impl Builder<'_> {
             self.failure.set(Some(error));
             converted
         })
-    }
-
-    /// Converts the next number of the text. `estimate` is the parser's value for it, whose last bit can be wrong.
-    fn next_number(self, estimate: f64) -> Value {
-        let (mut rest, mut is_in_string) = (self.after_number.get(), false);
-        loop {
-            rest = match rest {
-                [] => break,
-                [b'-' | b'0'..=b'9', ..] if !is_in_string => break,
-                [b'\\', _, after @ ..] => after,
-                [byte, after @ ..] => {
-                    is_in_string ^= *byte == b'"';
-                    after
-                }
-            };
-        }
-        let is_part = |byte: &&u8| matches!(byte, b'0'..=b'9' | b'+' | b'-' | b'.' | b'e' | b'E');
-        let (number, rest) = rest.split_at(rest.iter().take_while(is_part).count());
-        self.after_number.set(rest);
-        Value::Number(String::from_utf8_lossy(number).parse().unwrap_or(estimate))
     }
 }
 
@@ -91,15 +68,15 @@ impl<'de> Visitor<'de> for Builder<'_> {
     }
 
     fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(self.next_number(value as f64))
+        Ok(Value::Number(value as f64))
     }
 
     fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(self.next_number(value as f64))
+        Ok(Value::Number(value as f64))
     }
 
     fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(self.next_number(value))
+        Ok(Value::Number(value))
     }
 
     fn visit_str<E: Error>(self, value: &str) -> Result<Value, E> {
