@@ -7,6 +7,8 @@
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
+use std::fmt::Display;
+use std::io::Write;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::process::exit;
 
@@ -29,6 +31,11 @@ pub fn parse<A: Parser>() -> A {
         exit(0);
     }
     A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
+}
+
+/// Prints a line to standard error. Unlike `eprintln!`, it does not panic if the write fails, so the program keeps its exit code.
+pub fn print_to_stderr(line: impl Display) {
+    let _ = writeln!(std::io::stderr(), "{line}");
 }
 
 /// Adds the options and subcommands that all programs have.

@@ -67,7 +67,7 @@ pub use session::{
     Admitted, Connections, Decision, Endpoint, ServerInfo, Session, SessionContext, SessionSummary,
     Topology,
 };
-pub use version::Version;
+pub use version::{REDIS_VERSION, Version};
 pub use watch::{WatchTable, Watches};
 
 use storage::Batch;

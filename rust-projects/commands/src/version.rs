@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+/// The Redis version that clients and scripts see. Some clients choose their commands according to this version.
+pub const REDIS_VERSION: &str = "7.0.0";
+
 /// A release of keyproof that changed which bytes the commands write.
 ///
 /// Every node of a cluster executes each command, and all nodes must write the same bytes. So a new node behaves like the older release until all

@@ -197,8 +197,8 @@ fn readonly_command_enables_stale_reads_for_the_session() {
             "ERR READONLY is not allowed in a transaction of a replicated store",
         ),
         (
-            "UNWATCH",
-            "ERR UNWATCH is not allowed in a transaction of a replicated store",
+            "CLIENT SETNAME me",
+            "ERR CLIENT is not allowed in a transaction of a replicated store",
         ),
     ] {
         assert_eq!(admit("MULTI"), (Reply::OK, false));

@@ -39,7 +39,7 @@ fn main() -> ExitCode {
         Ok(code) => code,
         Err(failure) if failure.is_closed_pipe() => ExitCode::SUCCESS,
         Err(failure) => {
-            eprintln!("kvs-admin: {failure}");
+            command_line::print_to_stderr(format_args!("kvs-admin: {failure}"));
             match failure.is_misuse() {
                 true => ExitCode::from(MISUSE),
                 false => ExitCode::FAILURE,

@@ -1,5 +1,6 @@
 //! Backup of a running `kvs-server`: the server saves its data with BGSAVE, and `kvs-admin` copies the result.
 
+use std::fs::{File, TryLockError};
 use std::net::TcpStream;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -13,17 +14,30 @@ use crate::failure::Failure;
 const REPLY_TIMEOUT: Duration = Duration::from_secs(30);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of the backup.
+/// Lets the server at `addr` save a backup in its data directory `dir`. Returns the directory of the backup, and a lock that keeps
+/// other runs of `kvs-admin` away from this directory.
 pub(crate) fn save(
     dir: &Path,
     addr: &str,
     password_file: Option<&Path>,
-) -> Result<PathBuf, Failure> {
+) -> Result<(PathBuf, File), Failure> {
     let failure = |why| Failure::Server {
         addr: addr.to_owned(),
         why,
     };
     let password = password_file.map(Secret::read).transpose()?;
+    // The server locks the data directory and replaces `bgsave`, so neither can hold this lock. NFS locks only files that are open for writing.
+    let identity = dir.join("KEYPROOF");
+    let lock = File::options()
+        .write(true)
+        .open(&identity)
+        .map_err(Failure::io("open", &identity))?;
+    lock.try_lock().map_err(|error| match error {
+        TryLockError::WouldBlock => {
+            failure("another backup is in progress; try again later".to_owned())
+        }
+        TryLockError::Error(error) => Failure::io("lock", &identity)(error),
+    })?;
     let backup = dir.join("bgsave");
     let inode = || backup.metadata().ok().map(|found| found.ino());
     let before = inode();
@@ -32,7 +46,7 @@ pub(crate) fn save(
         let why = format!("{} is not its data directory; check --addr", dir.display());
         return Err(failure(why));
     }
-    Ok(backup)
+    Ok((backup, lock))
 }
 
 /// Sends BGSAVE, and waits until the server has finished.

@@ -38,16 +38,15 @@ impl Line {
         }
         *shown = Instant::now();
         self.is_visible = true;
-        eprint!("\r{} {}", self.verb, text());
         // Ignore errors: progress is not essential.
-        let _ = std::io::stderr().flush();
+        let _ = write!(std::io::stderr(), "\r{} {}", self.verb, text());
     }
 }
 
 impl Drop for Line {
     fn drop(&mut self) {
         if self.is_visible {
-            eprint!("\r\x1b[K");
+            let _ = write!(std::io::stderr(), "\r\x1b[K");
         }
     }
 }

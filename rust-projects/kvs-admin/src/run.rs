@@ -58,7 +58,7 @@ fn backup(
     match copy::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
-            let saved = online::save(dir, addr, password_file)?;
+            let (saved, _backup_lock) = online::save(dir, addr, password_file)?;
             let copied = copy::copy(&saved, to);
             // The server's copy would keep old values on its disk, so remove it even after a failure.
             let _lock = RealFs.lock_dir(&saved)?;

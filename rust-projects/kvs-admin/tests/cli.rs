@@ -508,6 +508,36 @@ fn backup_of_a_running_server_needs_a_new_undamaged_bgsave() {
 }
 
 #[test]
+fn second_backup_of_a_running_server_says_that_a_backup_is_in_progress() {
+    let data = data();
+    let engine = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let backup = |to, addr| run(&["backup", &data.dir, &data.path(to), "--addr", addr]);
+    std::thread::scope(|scope| {
+        let first = scope.spawn(|| backup("first", &addr));
+        serve_bgsave(&listener, || {
+            engine.checkpoint(&data.root.join("data/bgsave")).unwrap();
+            // The second backup must stop before it connects.
+            let second = backup("second", "127.0.0.1:1");
+            assert_code(&second, 1);
+            assert!(stderr(&second).contains("in progress"), "{second:?}");
+        });
+        assert_code(&first.join().unwrap(), 0);
+    });
+}
+
+#[test]
+fn exit_code_is_kept_if_stderr_is_unwritable() {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
+    let (_, closed_pipe) = std::io::pipe().unwrap();
+    command
+        .args(["verify", "/dev/null/data"])
+        .stderr(closed_pipe);
+    assert_eq!(command.status().unwrap().code(), Some(1));
+}
+
+#[test]
 fn directory_of_another_user_is_not_changed() {
     let data = data();
     let identity = Path::new(&data.dir).join("KEYPROOF");

@@ -63,6 +63,40 @@ fn scripts_and_watches_still_work_after_the_leader_dies() {
 }
 
 #[test]
+fn unwatch_in_a_transaction_is_queued_and_has_no_effect() {
+    let place = place(1, 1);
+    let _node = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "n", "0"]), Reply::OK);
+    let mut client = connect(place.port(1));
+    let mut last_reply = |lines: &str| {
+        let send = |line: &str| call(&mut client, &line.split(' ').collect::<Vec<_>>());
+        lines
+            .split(", ")
+            .map(send)
+            .collect::<Vec<_>>()
+            .pop()
+            .unwrap()
+    };
+    assert_eq!(
+        last_reply("MULTI, UNWATCH, EXEC"),
+        Reply::Array(vec![Reply::OK])
+    );
+    assert_eq!(
+        last_reply("WATCH n, MULTI, INCR n, unwatch, INCR n, UNWATCH, EXEC"),
+        Reply::Array(vec![
+            Reply::Integer(1),
+            Reply::OK,
+            Reply::Integer(2),
+            Reply::OK
+        ])
+    );
+    assert_eq!(
+        last_reply("WATCH n, INCR n, MULTI, UNWATCH, EXEC"),
+        Reply::NullArray
+    );
+}
+
+#[test]
 fn node_with_a_wrong_clock_reports_it() {
     let place = place(3, 3);
     let Some(clock) = FakeClock::new(&place.path().join("clock")) else {

@@ -66,3 +66,19 @@ fn text_log_in_a_file_has_no_colours() {
     let _node = place.start(1);
     place.logs(1, "listening id=1");
 }
+
+#[test]
+fn exit_code_is_kept_if_stderr_is_unwritable() {
+    for (args, code) in [
+        (
+            "run --id 1 --peer 1=127.0.0.1:1 --data-dir /dev/null/data",
+            2,
+        ),
+        ("dev --port 0 --data-dir /dev/null/data", 1),
+    ] {
+        let mut command = std::process::Command::new(env!("CARGO_BIN_EXE_kvs-node"));
+        let (_, closed_pipe) = std::io::pipe().unwrap();
+        command.args(args.split(' ')).stderr(closed_pipe);
+        assert_eq!(command.status().unwrap().code(), Some(code), "{args}");
+    }
+}

@@ -4,13 +4,10 @@ use std::fmt::Display;
 use std::sync::atomic::Ordering::Relaxed;
 
 use commands::keyspace::{KeyCount, Summary};
-use commands::lookups;
+use commands::{REDIS_VERSION, lookups};
 
 use crate::process::Usage;
 use crate::{Clients, slowlog};
-
-/// The Redis version that clients see. Some clients choose their commands according to this version.
-pub const REDIS_VERSION: &str = "7.0.0";
 
 /// The reply to INFO while it is being collected.
 #[derive(Debug)]

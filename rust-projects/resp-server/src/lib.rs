@@ -55,9 +55,10 @@ use tokio::time;
 
 pub use clients::{Client, Clients, Memory};
 pub use clock::coarse_time;
+pub use commands::REDIS_VERSION;
 pub use config::{ClientOptions, Config};
 pub use connection::Requests;
-pub use info::{Info, REDIS_VERSION};
+pub use info::Info;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use process::stop_signal;
 pub use stats::Stats;

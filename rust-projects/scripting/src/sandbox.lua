@@ -237,6 +237,9 @@ local cjson = { null = null, decode = timed(host.decode_json), encode = function
 
 local redis = { sha1hex = timed(host.sha1hex), LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
 
+local major, minor, patch = string.match(host.redis_version, "(%d+)%.(%d+)%.(%d+)")
+redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = host.redis_version, major * 0x10000 + minor * 0x100 + patch
+
 function redis.status_reply(text)
   return { ok = expect(text, "string", "status_reply") }
 end

@@ -70,6 +70,7 @@ impl Sandbox {
                 lua.create_function(|lua, ()| Ok(current_line(lua)))?,
             ),
         ])?;
+        host.raw_set("redis_version", commands::REDIS_VERSION)?;
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
         let run = setup.call((host, bit::library(&lua, &guard)?, Value::NULL))?;
         let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);

@@ -345,12 +345,13 @@ impl Session {
             return Err(Reply::error("NOAUTH Authentication required."));
         }
         let is_queued = self.transaction.is_some() && !transaction::is_immediate(name);
-        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0.
-        let is_for_log = || {
+        // A node of version 0.1 would ignore a SELECT in a log entry, and write to database 0. UNWATCH is not written to the log.
+        let is_supported = || {
             command.flow() != CommandKind::Connection
+                || name == "UNWATCH"
                 || (name == "SELECT" && host.cluster_version() > Version::V0_1)
         };
-        if is_queued && host.is_replicated() && !is_for_log() {
+        if is_queued && host.is_replicated() && !is_supported() {
             return Err(Reply::error(format!(
                 "ERR {name} is not allowed in a transaction of a replicated store"
             )));

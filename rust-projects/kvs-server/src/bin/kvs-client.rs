@@ -23,11 +23,11 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(Failure::KeyNotFound) => {
-            eprintln!("Key not found");
+            command_line::print_to_stderr("Key not found");
             ExitCode::FAILURE
         }
         Err(error @ Failure::Password(_)) => {
-            eprintln!("kvs-client: {error}");
+            command_line::print_to_stderr(format_args!("kvs-client: {error}"));
             ExitCode::from(MISUSE)
         }
         Err(error) => {

@@ -19,7 +19,10 @@ fn main() -> ExitCode {
     let filter = match args.log_level.parse::<Targets>() {
         Ok(filter) => filter,
         Err(error) => {
-            eprintln!("kvs-server: --log-level {}: {error}", args.log_level);
+            command_line::print_to_stderr(format_args!(
+                "kvs-server: --log-level {}: {error}",
+                args.log_level
+            ));
             return ExitCode::from(MISUSE);
         }
     };
@@ -34,14 +37,14 @@ fn main() -> ExitCode {
     let config = match Config::new(&args) {
         Ok(config) => config,
         Err(error) => {
-            eprintln!("kvs-server: {error}");
+            command_line::print_to_stderr(format_args!("kvs-server: {error}"));
             return ExitCode::from(MISUSE);
         }
     };
     match server::run(config) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("kvs-server: {error}");
+            command_line::print_to_stderr(format_args!("kvs-server: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -160,7 +160,7 @@ impl<'a> Import<'a> {
         self.finish_group()?;
         self.bar.finish_and_clear();
         if io::stderr().is_terminal() {
-            eprintln!("{}", stored(self.stored));
+            command_line::print_to_stderr(stored(self.stored));
         }
         Ok(())
     }

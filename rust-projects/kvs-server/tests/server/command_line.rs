@@ -27,6 +27,20 @@ fn server_and_client_print_their_version_and_completions() {
 }
 
 #[test]
+fn exit_code_is_kept_if_stderr_is_unwritable() {
+    for (program, args, code) in [
+        (SERVER, "--addr 127.0.0.1:0 --data-dir /dev/null/data", 1),
+        (SERVER, "--password-file /dev/null/password", 2),
+        (CLIENT, "get key --password-file /dev/null/password", 2),
+    ] {
+        let mut command = Command::new(program);
+        let (_, closed_pipe) = std::io::pipe().unwrap();
+        command.args(args.split(' ')).stderr(closed_pipe);
+        assert_eq!(command.status().unwrap().code(), Some(code), "{args}");
+    }
+}
+
+#[test]
 fn help_describes_each_program_and_has_examples() {
     let help = |program: &str, args: &[&str]| {
         let output = Command::new(program).args(args).arg("--help").output();

@@ -87,7 +87,7 @@ pub(crate) fn main() -> ExitCode {
         Verb::Run(arguments) => arguments.log_format,
     };
     if let Err(error) = log_to_stderr(&log_level, format) {
-        eprintln!("kvs-node: --log-level {log_level}: {error}");
+        command_line::print_to_stderr(format_args!("kvs-node: --log-level {log_level}: {error}"));
         return ExitCode::from(MISUSE);
     }
     if matches!(&verb, Verb::Run(arguments) if arguments.exit_with_stdin) {
@@ -126,7 +126,7 @@ fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
 /// Reports the error that stops the node, in the log format.
 fn fail(format: LogFormat, error: &dyn std::fmt::Display) {
     match format {
-        LogFormat::Text => eprintln!("kvs-node: {error}"),
+        LogFormat::Text => command_line::print_to_stderr(format_args!("kvs-node: {error}")),
         LogFormat::Json => tracing::error!(%error, "the node stopped with an error"),
     }
 }
@@ -135,7 +135,7 @@ async fn dev(dev: Dev, log_level: &str) -> ExitCode {
     match dev.run(log_level, stop()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            eprintln!("kvs-node: {error}");
+            command_line::print_to_stderr(format_args!("kvs-node: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -165,7 +165,7 @@ impl Handler for ClientHandler {
                     encode(&reply, protocol, replies);
                 }
                 Step::Transaction(commands, kind) => {
-                    let reply = self.execute_transaction(commands, kind).await;
+                    let reply = self.exec(commands, kind).await;
                     encode(&reply, protocol, replies);
                 }
                 Step::Group(group) => {
@@ -425,6 +425,26 @@ impl ClientHandler {
         {
             Answer::Replies(mut replies) => replies.swap_remove(0),
             other => refusal(&other),
+        }
+    }
+
+    /// Returns the reply to EXEC. A queued UNWATCH has no effect, so this node answers it and does not send it to other nodes.
+    async fn exec(&mut self, mut commands: Request, kind: Consistency) -> Reply {
+        let is_unwatch = |args: &Vec<Bytes>| matches!(&args[..], [name] if name.eq_ignore_ascii_case(b"UNWATCH"));
+        let own_replies: Vec<_> = commands
+            .iter()
+            .map(|args| is_unwatch(args).then_some(Reply::OK))
+            .collect();
+        commands.retain(|args| !is_unwatch(args));
+        match self.execute_transaction(commands, kind).await {
+            Reply::Array(replies) => {
+                let mut replies = replies.into_iter();
+                let merged = own_replies
+                    .into_iter()
+                    .filter_map(|own| own.or_else(|| replies.next()));
+                Reply::Array(merged.collect())
+            }
+            other => other,
         }
     }
 
