@@ -410,6 +410,16 @@ mod tests {
         assert_eq!(engine.get(b"admin").unwrap(), None);
     }
 
+    /// Neighbouring keys are in the same leaf. If their fingerprints are equal, reads are correct but slow.
+    #[test]
+    fn keys_that_differ_only_in_their_last_byte_have_different_fingerprints() {
+        for len in 0..40 {
+            let key = |last| [vec![b'k'; len], vec![last]].concat();
+            let prints: BTreeSet<_> = (0..=255).map(|last| fingerprint_of(&key(last))).collect();
+            assert!(prints.len() > 250, "{} after {len} bytes", prints.len());
+        }
+    }
+
     #[test]
     fn keys_with_equal_fingerprints_have_separate_values() {
         let engine = open();

@@ -140,8 +140,10 @@ pub(super) fn fingerprint(key: &[u8]) -> u32 {
         let ends = [&key[..INLINE_KEY / 2], &key[key.len() - INLINE_KEY / 2..]];
         hash = ends.into_iter().flat_map(words_of).fold(hash, fold);
     }
+    // Only the highest bits of a product depend on all bits of its factors.
+    let hash = (fold(hash, 0) >> 45) as u32;
     // Set the highest bit, so that the fingerprint is never 0: 0 marks a cell that was never used.
-    hash as u32 & 0x7_ffff | (key.len().min(0xfff) as u32) << 19 | 1 << 31
+    hash | (key.len().min(0xfff) as u32) << 19 | 1 << 31
 }
 
 /// The last 64 bits of a record: the older record's position, the key's position, and the key's length.
