@@ -53,9 +53,12 @@ struct Open {
 
 impl Open {
     /// Finds the IP address with the most pending connections, and closes the oldest of them. So a flood from one machine closes only its own connections.
+    ///
+    /// Looks only at the older half of the connections. So a new connection has time for its handshake, even if a flood comes from the same address.
     fn make_room(&mut self) {
         let mut by_address = BTreeMap::<IpAddr, (usize, Reverse<usize>)>::new();
-        for (index, connection) in self.pending.iter().enumerate() {
+        let older = &self.pending[..self.pending.len().div_ceil(2)];
+        for (index, connection) in older.iter().enumerate() {
             let (count, _) = by_address
                 .entry(connection.from.ip())
                 .or_insert((0, Reverse(index)));
@@ -441,6 +444,17 @@ pub(super) mod tests {
         let flood = connect(&table, 2, 40).await;
         assert_eq!(still_open(&slow), [0]);
         assert_eq!(still_open(&flood), [37, 38, 39]);
+    }
+
+    #[tokio::test]
+    async fn flood_from_the_same_address_does_not_close_a_new_connection() {
+        let (table, mut idle) = (Table::new(8), Vec::new());
+        for host in 10..18 {
+            idle.extend(connect(&table, host, 1).await);
+        }
+        let member = connect(&table, 1, 1).await;
+        let _flood = connect(&table, 1, 3).await;
+        assert_eq!(still_open(&member), [0]);
     }
 
     #[tokio::test]
