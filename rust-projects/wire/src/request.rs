@@ -364,8 +364,8 @@ impl RequestParser {
         if line.ends_with(b"\r") {
             line.truncate(line.len() - 1);
         }
-        // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of TLS.
-        if matches!(line[..], [0, 1 | 3, ..] | [22, 3, ..]) {
+        // A web page can also choose some bytes in the first message of STUN (for WebRTC) and of TLS. STUN begins with the high byte of a type or length.
+        if matches!(line[..], [0..=8, ..] | [22, 3, ..]) {
             return Err(ProtocolError::Http);
         }
         inline::split(&line, &mut self.args).map_err(|_| ProtocolError::UnbalancedQuotes)?;

@@ -373,6 +373,8 @@ fn an_http_request_is_refused_before_commands_in_its_body() {
         // The first bytes of TLS and of STUN.
         ("\x16\x03\x01", 0),
         ("\0\x03\0", 0),
+        // STUN after two bytes with its length (RFC 4571).
+        ("\x01\x40\0\x01", 0),
     ] {
         let mut parser = RequestParser::default();
         let mut buf = BytesMut::from(format!("{head}{body}").as_bytes());
