@@ -33,6 +33,8 @@ pub enum Action {
     Propose(NodeId),
     /// This server, which is a leader, sends heartbeats.
     Heartbeat(NodeId),
+    /// This server, which is a leader, steps down and forgets the uncommitted entries of its term.
+    Resign(NodeId),
     /// A client's read arrives at this server.
     Read(NodeId),
     /// This server takes a snapshot of its state machine, and compacts its log.
@@ -290,6 +292,9 @@ impl RaftModel {
         if !server.crash(survive, self.max_message_bytes) {
             state.breaks(Rule::NoGap);
         }
+        if server.core.last() > state.server(id).core.last() {
+            self.seen.note(Event::Restored);
+        }
         let snapshot = server.snapshot.clone();
         state.put(server);
         // Forget the reads of this server's clients. The clients repeat their reads with new ids.
@@ -323,6 +328,9 @@ impl RaftModel {
             }
             if left.heartbeats > 0 {
                 actions.push(Action::Heartbeat(id));
+            }
+            if left.resignations > 0 {
+                actions.push(Action::Resign(id));
             }
         } else if term < self.max_term && (id == 1 || !is_founded_only(state)) {
             actions.push(Action::Campaign(id));
@@ -426,6 +434,13 @@ impl Model for RaftModel {
             Action::Heartbeat(id) => {
                 state.left.heartbeats -= 1;
                 self.input(&mut state, id, Input::Heartbeat);
+            }
+            Action::Resign(id) => {
+                state.left.resignations -= 1;
+                self.input(&mut state, id, Input::Resign);
+                if state.server(id).core.last() != last.server(id).core.last() {
+                    self.seen.note(Event::Forgotten);
+                }
             }
             Action::Read(id) => {
                 let read = id << 8 | u64::from(state.left.reads);

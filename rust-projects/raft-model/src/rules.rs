@@ -46,7 +46,7 @@ pub enum Event {
     CommandCommitted,
     /// An entry of an earlier term was committed by the leader of a later term.
     OlderTermCommitted,
-    /// A server replaced entries in its log by entries of another leader.
+    /// A server forgot entries of its log, or replaced them by entries of another leader.
     Truncated,
     /// A crash lost at least one write.
     WriteLost,
@@ -68,11 +68,15 @@ pub enum Event {
     ChangeCommitted,
     /// A leader stepped down without learning of a new term.
     SteppedDown,
+    /// A leader resigned and forgot at least one entry.
+    Forgotten,
+    /// After a restart, a server's log was more up-to-date than before.
+    Restored,
 }
 
 impl Event {
     /// All events.
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::ElectedInTerm1,
         Self::ElectedInTerm2,
         Self::ElectedLater,
@@ -89,6 +93,8 @@ impl Event {
         Self::JointCommitted,
         Self::ChangeCommitted,
         Self::SteppedDown,
+        Self::Forgotten,
+        Self::Restored,
     ];
 }
 
@@ -164,7 +170,7 @@ pub(crate) fn only_appended(before: &Server, after: &Server) -> bool {
     kept.into_iter().all(|entry| now.next() == Some(entry))
 }
 
-/// Returns true if a server replaced entries in its log by entries of another leader in this step.
+/// Returns true if a server forgot or replaced entries of its log in this step.
 pub(crate) fn truncated(before: &Server, after: &Server) -> bool {
     let compacted = after.core.compacted().index;
     before.core.entries().any(|entry| {

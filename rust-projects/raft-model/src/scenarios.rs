@@ -9,8 +9,8 @@ use crate::disk::Server;
 use crate::model::{Action, RaftModel};
 use crate::rules::Event::{
     self, ChangeCommitted, CleanCrash, CommandCommitted, Duplicated, ElectedInTerm1,
-    ElectedInTerm2, ElectedLater, Installed, JointCommitted, Lost, OlderTermCommitted,
-    ReadAnswered, ReadFailed, SteppedDown, Truncated, WriteLost,
+    ElectedInTerm2, ElectedLater, Forgotten, Installed, JointCommitted, Lost, OlderTermCommitted,
+    ReadAnswered, ReadFailed, Restored, SteppedDown, Truncated, WriteLost,
 };
 use crate::rules::Seen;
 use crate::state::{Hashed, Left, Sent, State};
@@ -122,6 +122,18 @@ pub const ALL: &[Scenario] = &[
         model: read,
         meets: &[ReadAnswered, ReadFailed],
     },
+    Scenario {
+        name: "resign",
+        about: "a leader may resign while a command and a joint configuration are not committed",
+        model: resign,
+        meets: &[Forgotten, Restored, ElectedInTerm2, JointCommitted],
+    },
+    Scenario {
+        name: "resign-early",
+        about: "a new leader may resign before it knows that an entry of an earlier term is committed",
+        model: resign_early,
+        meets: &[Forgotten, Restored, ElectedLater],
+    },
 ];
 
 /// Returns the scenario with this name, or `None` if there is none.
@@ -137,12 +149,20 @@ const NONE: Left = Left {
     duplicates: 0,
     heartbeats: 0,
     reads: 0,
+    resignations: 0,
     snapshots: 0,
 };
 
 /// Allows one command and one crash, besides elections, messages and writes.
 const ONE_EACH: Left = Left {
     commands: 1,
+    crashes: 1,
+    ..NONE
+};
+
+/// Allows one resignation and one crash, besides elections, messages and writes.
+const RESIGN: Left = Left {
+    resignations: 1,
     crashes: 1,
     ..NONE
 };
@@ -308,6 +328,29 @@ fn read() -> RaftModel {
         reads: 2,
         ..NONE
     })
+}
+
+fn resign() -> RaftModel {
+    let mut model = begin(3, ONE_EACH);
+    model.max_in_flight = 2;
+    let mut script = Script::new(model);
+    script.elect(1, &[1, 2]);
+    script.settle(&[1, 2]);
+    script.act(Action::Propose(1));
+    script.change(1, &[1, 2]);
+    script.done(RESIGN)
+}
+
+fn resign_early() -> RaftModel {
+    let mut model = begin(3, NONE);
+    (model.max_term, model.max_in_flight) = (3, 2);
+    let mut script = Script::new(model);
+    // Only servers 1 and 2 have the first entry, and only server 1 knows that it is committed.
+    script.elect(1, &[1, 2]);
+    script.settle_until(&[1, 2], |state| state.server(1).core.committed() == 1);
+    script.settle(&[1]);
+    script.elect(2, &[2, 3]);
+    script.done(RESIGN)
 }
 
 /// Returns a model with this number of servers, in which nothing has happened yet. Servers 1 to 3 are the members of the cluster, and the others can

@@ -57,6 +57,8 @@ pub struct Left {
     pub heartbeats: u8,
     /// Number of reads that clients may still start.
     pub reads: u8,
+    /// Number of times that a leader may still resign.
+    pub resignations: u8,
     /// Number of times that a server may still take a snapshot and compact its log.
     pub snapshots: u8,
 }

@@ -58,4 +58,6 @@ scenarios! {
     fn raft_rules_hold_if_a_snapshot_conflicts_with_the_log() = "snapshot" meets [Event::Installed, Event::WriteLost];
     fn raft_rules_hold_if_an_old_snapshot_arrives_again() = "old-snapshot" meets [Event::CleanCrash];
     fn raft_rules_hold_for_reads_during_a_leader_change() = "read" meets [Event::ReadAnswered, Event::ReadFailed];
+    fn raft_rules_hold_if_a_leader_resigns() = "resign" meets [Event::Forgotten, Event::Restored, Event::ElectedInTerm2, Event::JointCommitted];
+    fn raft_rules_hold_if_a_leader_resigns_before_its_first_commit() = "resign-early" meets [Event::Forgotten, Event::Restored, Event::ElectedLater];
 }
