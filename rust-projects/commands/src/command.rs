@@ -411,7 +411,7 @@ pub(crate) fn one_line(bytes: &[u8]) -> String {
     short_text(bytes).replace(['\r', '\n'], " ")
 }
 
-/// Converts the first 512 bytes to text. The text for a whole argument could take several times its memory.
+/// Converts the first 512 bytes to text. Converting a whole argument could take several times as much memory as the argument.
 pub(crate) fn short_text(bytes: &[u8]) -> Cow<'_, str> {
     String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_QUOTED_BYTES)])
 }

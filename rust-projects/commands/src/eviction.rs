@@ -170,8 +170,8 @@ impl Evictor {
     }
 }
 
-/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or their length [`MAX_KEYS_BYTES`]. Returns the keys and
-/// their total size.
+/// Takes keys from the start of `candidates` until their total size reaches `goal_bytes`, or the total length of the keys alone reaches
+/// [`MAX_KEYS_BYTES`]. Returns the keys and their total size.
 fn choose(
     reader: &dyn Reader,
     candidates: impl Iterator<Item = Result<Bytes>>,

@@ -26,7 +26,7 @@ pub(crate) fn save(
         why,
     };
     let password = password_file.map(Secret::read).transpose()?;
-    // The server locks the data directory and replaces `bgsave`, so neither can hold this lock. NFS locks only files that are open for writing.
+    // The server locks the data directory and replaces `bgsave`, so this lock must be on another file. NFS locks only files that are open for writing.
     let identity = dir.join("KEYPROOF");
     let lock = File::options()
         .write(true)

@@ -190,7 +190,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     services.spawn(watch_certificates(&guard, &inbox));
     let states = Arc::new(OnceLock::new());
     let peer = Service::new(shared.clone(), inbox.clone(), &states);
-    // The requests for one set of pages wait for each other. Each port has its own set, so that the metrics port never waits for `tikv`.
+    // The requests for one set of pages wait for each other. Each port has its own set, so that the metrics port never waits for the
+    // runtime of TiKV clients.
     let pages = || http::pages(inbox.clone(), config.election_timeout);
     // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
     let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);

@@ -72,7 +72,7 @@ impl EntryReader {
 }
 
 impl RaftLog {
-    /// Keeps the entries of `group` from index `first` on readable when they are purged, or no entries if `first` is `None`.
+    /// Ensures that the entries of `group` with index `first` or higher stay readable after their purge. `None` keeps no entries.
     ///
     /// Returns true if a segment is no longer kept; [`RaftLog::reclaim`] then removes it. A call releases at most one segment, because the
     /// removal of many files takes long. So call this method regularly.
@@ -83,7 +83,7 @@ impl RaftLog {
         kept.runs.pop_front_if(is_unneeded).is_some()
     }
 
-    /// Returns a reader for the first of the entries `indexes`, and for those that follow it in the same segment. Returns `None` if the first
+    /// Returns a reader for the first entry in the range `indexes`, and for those that follow it in the same segment. Returns `None` if the first
     /// entry is neither in the log nor kept.
     pub fn reader(&self, group: GroupId, indexes: RangeInclusive<Index>) -> Option<EntryReader> {
         let (first, last) = indexes.into_inner();

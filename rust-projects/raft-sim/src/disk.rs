@@ -41,10 +41,10 @@ pub trait LogDisk: std::fmt::Debug {
     /// Returns [`DiskFailed`] if the disk is full or the power fails.
     fn purge(&mut self, last: LogId, configuration: &Configuration) -> Result<(), DiskFailed>;
 
-    /// Keeps the entries from index `first` on readable after their purge, or no entries if `first` is `None`.
+    /// Ensures that the entries with index `first` or higher stay readable after their purge. `None` keeps no entries.
     fn keep_purged(&mut self, _first: Option<Index>) {}
 
-    /// Returns the first of the entries `indexes`, or none if they cannot be read.
+    /// Returns one or more entries from the start of the range `indexes`, or none if they cannot be read.
     fn read(&mut self, indexes: RangeInclusive<Index>) -> Vec<Entry>;
 
     /// Makes at least all writes up to number `up_to` durable.

@@ -52,7 +52,7 @@ pub enum Input {
     Loaded {
         /// The follower that needs the entries.
         to: NodeId,
-        /// The first of the requested entries, in order; none if they cannot be read.
+        /// One or more entries from the start of the requested range, in order; empty if they cannot be read.
         entries: Vec<Entry>,
     },
     /// A request to delete the log up to this index. Only applied entries are deleted.
@@ -128,6 +128,7 @@ pub struct Outputs {
     pub proposed: Option<Result<LogId, Refused>>,
     /// True if the caller should take a new snapshot, because a peer needs compacted entries and no snapshot covers them.
     pub snapshot_wanted: bool,
-    /// Followers that need these entries of [`crate::Core::keep_entries`]. The caller reads some of them, and passes [`Input::Loaded`].
+    /// Followers that need compacted entries (see [`crate::Core::keep_entries`]), each with the range of indexes. The caller reads entries from
+    /// the start of the range, and passes [`Input::Loaded`].
     pub load: Vec<(NodeId, RangeInclusive<Index>)>,
 }

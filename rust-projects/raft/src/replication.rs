@@ -184,7 +184,7 @@ impl Core {
         // Call `resume` at most once per heartbeat interval, because each call allows one more message with entries. Heartbeats for reads and commits
         // are often more frequent: with a call for each of them, a follower with a slow disk would get too many messages.
         let answers_latest = progress.round < timed_round && round >= timed_round;
-        // The answers of a distant follower always arrive after the next heartbeat was sent.
+        // If a round trip takes longer than the heartbeat interval, the follower never answers the latest heartbeat in time.
         let is_overdue = self.now > progress.resumed + self.config.election_timeout;
         progress.round = progress.round.max(round);
         if answers_latest || is_overdue {

@@ -69,7 +69,7 @@ pub enum Event {
     Loaded {
         /// The follower that needs the entries.
         to: NodeId,
-        /// The first of the requested entries, in order; none if they cannot be read.
+        /// One or more entries from the start of the requested range, in order; empty if they cannot be read.
         entries: Vec<Entry>,
     },
     /// A request to change the members of the cluster.
@@ -169,10 +169,11 @@ pub struct Actions {
     pub answers: Vec<(Client, Answer)>,
     /// The engine must make its data durable. The caller then passes [`Event::Flushed`] with this index.
     pub flush: Option<Index>,
-    /// The caller should delete the log on disk up to this entry. Contains the configuration at the entry. The entries from
-    /// [`crate::Replica::first_kept`] on must stay readable.
+    /// The caller should delete the log on disk up to this entry. Contains the configuration at the entry. The entry
+    /// [`crate::Replica::first_kept`] and all later ones must stay readable.
     pub purge: Option<(LogId, Configuration)>,
-    /// Followers that need these entries from the log on disk. The caller reads some of them, and passes [`Event::Loaded`].
+    /// Followers that need entries from the log on disk, each with the range of indexes. The caller reads entries from the start of the range,
+    /// and passes [`Event::Loaded`].
     pub load: Vec<(NodeId, RangeInclusive<Index>)>,
     /// The new list of all members with their addresses and versions, if it has changed in this step.
     pub registry: Option<Arc<Registry>>,

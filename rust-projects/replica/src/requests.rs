@@ -15,7 +15,7 @@ use crate::replica::{MAX_BOOT, Replica};
 use crate::scripts::memory_bytes;
 use crate::sessions::WINDOW;
 
-/// For each multiple of this size that the unanswered requests have together, a server waits one more [`crate::Settings::retry`] before it repeats
+/// Size of unanswered requests, in bytes, for which a server waits one more [`crate::Settings::retry`] before it repeats
 /// a request. On a slow network, copies would otherwise delay the requests, and cause further copies.
 const BYTES_PER_RETRY: usize = 256 << 10;
 

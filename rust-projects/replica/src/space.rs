@@ -2,7 +2,7 @@
 //!
 //! A committed entry cannot be refused, and a deletion cannot overtake it. So the leader proposes a write only if the leader and a majority have room
 //! for it. If a disk is full nevertheless, its server accepts and applies no more entries until it has space again. A leader
-//! whose entries no majority can store steps down, so that they do not block deletions.
+//! steps down if a majority cannot store its entries, so that these entries do not block deletions.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -213,7 +213,7 @@ impl Replica {
     }
 
     /// Returns the maximum size in bytes of the compacted entries that are kept for a follower. If clients write more than the size of the data
-    /// during a snapshot, they write faster than the follower can receive. The entries never take more space than they leave free.
+    /// during a snapshot, they write faster than the follower can receive. The limit is never higher than the free disk space.
     pub(crate) fn max_kept_bytes(&self) -> u64 {
         let bytes = self.settings.pin_bytes as u64;
         self.disks.own.map_or(bytes, |own| {

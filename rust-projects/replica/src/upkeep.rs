@@ -8,14 +8,14 @@ use crate::machine::MachineError;
 use crate::record::Body;
 use crate::replica::Replica;
 
-/// Maximum number of log entries that remove expired keys, and that the leader proposes together.
+/// Maximum number of log entries that the leader proposes at once to remove expired keys.
 const MAX_EXPIRY_ENTRIES: usize = 64;
 
 /// The state of the regular maintenance.
 #[derive(Debug)]
 pub(crate) struct Maintenance {
     next_expiry_check: Time,
-    /// Number of entries since the last search for expired keys that could not remove all of them.
+    /// Number of [`Body::Advance`] entries that could not remove all expired keys, since the last search for such keys.
     pub(crate) unfinished_expiries: usize,
     /// The earliest time at which this follower tells the leader again which keys were read.
     pub(crate) next_read_report: Time,
@@ -190,7 +190,7 @@ impl Replica {
         (end > self.core.compacted().index).then(|| LogId::new(term, end))
     }
 
-    /// Returns the index of the first entry that a follower needs after its snapshot. The caller must keep the entries from this one on
+    /// Returns the index of the first entry that a follower needs after its snapshot. The caller must keep this entry and all later ones
     /// on its disk, also after [`crate::Actions::purge`].
     #[must_use]
     pub fn first_kept(&self) -> Option<Index> {

@@ -28,7 +28,8 @@ const LINGER_BYTES: u64 = 16 << 20;
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Time that a request may take on average. The time above it is *excess time*.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
-/// At least one part in this many of all time is excess time. Otherwise, many tiny requests could pay for slow scripts between them.
+/// The duration of each call of the handler, divided by this number, always counts as excess time. Otherwise, the unused time of many tiny
+/// requests would hide slow scripts between them.
 const MIN_EXCESS_DIVISOR: u32 = 10;
 /// Excess time without replies after which the server looks for the end of the stream.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
@@ -42,7 +43,8 @@ const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
 const READ_AHEAD_BYTES_PER_MS: u64 = 1024;
 /// Maximum number of bytes that one search reads.
 const MAX_READ_AHEAD_BYTES: u64 = 1 << 20;
-/// Maximum number of bytes that a client without the password can send in one turn. Thousands of such clients must not delay other tasks for long.
+/// Maximum number of bytes in one *turn*, which is one read from a client without the password. Thousands of such clients must not delay other
+/// tasks for long.
 const UNAUTHENTICATED_READ_BYTES: usize = 64;
 /// Number of turns after which a client without the password waits in a queue with the other such clients. A usual login needs no more.
 const UNQUEUED_TURNS: usize = 2;

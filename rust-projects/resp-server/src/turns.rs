@@ -1,4 +1,4 @@
-//! A limit on the work that unknown clients can cause between two turns of the other tasks.
+//! A queue that limits how long unauthenticated clients can delay the other tasks.
 
 use std::future::poll_fn;
 use std::pin::pin;
@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 /// Number of tasks that can continue in one round of the runtime's scheduler.
 const TASKS_PER_ROUND: usize = 8;
 
-/// A queue for tasks that work for unknown clients. Without it, every other task would wait for thousands of them. Clones share the queue.
+/// A queue for tasks that work for unauthenticated clients. Without it, every other task would wait for thousands of them. Clones share the queue.
 #[derive(Debug, Clone)]
 pub struct Turns(Arc<Semaphore>);
 

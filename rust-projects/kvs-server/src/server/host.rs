@@ -20,7 +20,7 @@ pub(crate) struct ServerHost {
     pub(crate) engine: Arc<dyn Durability>,
     pub(crate) engine_stats: Box<dyn Fn() -> Vec<(&'static str, String)> + Send + Sync>,
     pub(crate) committer: Arc<Committer>,
-    /// Number of expired keys removed in the background.
+    /// Number of expired keys removed in the background, or after writes of keys with a TTL.
     pub(crate) expired_keys: Arc<Counter>,
     /// Number of keys removed because of the memory limit.
     pub(crate) evicted_keys: Arc<Counter>,

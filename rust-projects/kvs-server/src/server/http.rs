@@ -117,7 +117,7 @@ fn metrics(host: &ServerHost) -> String {
     values! { page;
         gauge "kvs_up" "1 if the server works; 0 if it refuses writes because the disk has failed." = u8::from(host.is_writable());
         gauge "kvs_clock_skew_seconds" "Time by which the wall clock is ahead of the server's time; negative if it is behind." = host.clock.skew_ms() as f64 / 1000.0;
-        counter "kvs_expired_keys_total" "Expired keys that were removed in the background." = host.expired_keys.get();
+        counter "kvs_expired_keys_total" "Expired keys that were removed in the background, or after writes of keys with a TTL." = host.expired_keys.get();
     }
     page.histogram(
         "kvs_sync_duration_seconds",

@@ -75,7 +75,7 @@ pub(crate) struct Guard {
     pub(crate) credentials: Credentials,
     /// True if TiKV clients are refused, because they would bypass the authentication of Redis clients.
     pub(crate) blocks_tikv: bool,
-    /// The option of each certificate that this node shows, and its expiry time in seconds since 1970.
+    /// For each certificate of this node: the command-line option that names it, and its expiry time in seconds since 1970.
     pub(crate) certificate_expiries: Vec<(&'static str, u64)>,
 }
 

@@ -27,7 +27,7 @@ const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
 /// Timeout of a connection that receives nothing. The connection is closed after one to two times this duration. gRPC clients answer pings,
 /// so their connections stay open.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
-/// Size of each socket buffer of a connection that can only ask for pages. Linux doubles the value.
+/// Size of each socket buffer of a connection that can only request HTTP pages such as `/metrics`. Linux doubles the value.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
 
 /// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.

@@ -19,7 +19,7 @@ const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// Performs the TLS handshake as the server. A signature can take milliseconds, so the handshakes of a port wait for `turns`.
+/// Performs the TLS handshake as the server. A signature can take milliseconds, so the handshakes of one port wait in the queue `turns`.
 ///
 /// # Errors
 /// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].

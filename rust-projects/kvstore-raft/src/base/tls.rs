@@ -242,7 +242,7 @@ impl ClientTlsFiles {
     }
 }
 
-/// Returns the time at which the first of the certificates in a file expires, in seconds since 1970; `None` if the file cannot be parsed.
+/// Returns the earliest expiry time of the certificates in a file, in seconds since 1970; `None` if the file cannot be parsed.
 pub(super) fn expiry_s(option: &str, path: &Path) -> Option<u64> {
     let (chain, _) = certificates(option, path).ok()?;
     // rustls reveals this time only in an error. It checks the time before the issuer, so any CA will do.

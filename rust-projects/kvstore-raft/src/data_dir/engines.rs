@@ -16,7 +16,8 @@ use replica::{Space, Staging, StateEngine};
 use storage::file::FileSystem;
 use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 
-/// A larger write to the log must leave this many bytes of the reserve, so that a deletion can follow it.
+/// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can follow it. Writes of at most this size
+/// may use these bytes.
 const LAST_RESERVE_BYTES: u64 = 256 << 10;
 
 /// The engines of a data directory.

@@ -21,8 +21,8 @@ use crate::data_dir::engines::StateDirs;
 const QUEUE: usize = 2;
 /// Time without a chunk after which the receiver aborts a transfer.
 const STALLED: Duration = Duration::from_secs(30);
-/// Time for which the sender waits for the receiver's disk. If one sync takes longer, every transfer fails. HTTP/2 pings detect a dead receiver
-/// much earlier.
+/// Time for which the sender waits for the receiver's disk. It is long, because every transfer would fail if one sync took longer.
+/// HTTP/2 pings detect a dead receiver much earlier.
 const DISK_TIMEOUT: Duration = Duration::from_secs(600);
 /// Time within which a peer must begin to send a requested snapshot.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(5);

@@ -534,7 +534,7 @@ impl Node {
         });
     }
 
-    /// Reads the first of the log entries `indexes` for a peer, on another thread.
+    /// Reads log entries from the start of the range `indexes` for a peer, on another thread. Reads at most one segment.
     fn load(&self, to: NodeId, indexes: RangeInclusive<Index>) {
         let reader = self.log.reader(GROUP, indexes);
         let inbox = self.inbox.clone();

@@ -12,12 +12,12 @@ use super::segment::Segment;
 use super::shared::{EngineInner, lock};
 use crate::{Error, Result, SyncPolicy};
 
-/// Interval at which the background thread looks for work.
+/// Interval at which the maintenance thread looks for work.
 const TICK: Duration = Duration::from_millis(100);
 /// Factor by which compaction may exceed its configured rate while more than half of all bytes are garbage. Without a
 /// limit, copying one segment delayed writers by a third of a second.
 const HURRY: u64 = 4;
-/// Compaction has a speed limit at least as long as the garbage would fit into this number of segments.
+/// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
 /// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
 const RETRY: Duration = Duration::from_secs(1);
@@ -85,7 +85,7 @@ impl Background {
             threads: Vec::new(),
         };
         background.spawn("kvs-maintenance", run)?;
-        // Syncs have their own thread: on a slow disk, they and compaction would delay each other without a limit.
+        // Syncs have their own thread: on a slow disk, syncs and compaction could delay each other indefinitely.
         if shared.options.sync != SyncPolicy::Always {
             background.spawn("kvs-sync", run_syncs)?;
         }

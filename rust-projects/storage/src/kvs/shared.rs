@@ -130,7 +130,7 @@ pub(super) struct KeyMemory {
     pub(super) live: u64,
     /// Bytes of the deleted keys. Such a key stays in the index until compaction has removed all its values.
     pub(super) deleted: u64,
-    /// Bytes of the superseded puts in all hint files. They take memory only while the engine is opened.
+    /// Bytes of the superseded puts in all hint files. They take memory only while the engine starts.
     pub(super) stale: u64,
 }
 

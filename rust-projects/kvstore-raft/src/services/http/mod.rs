@@ -104,7 +104,7 @@ fn health(report: Option<&Report>, max_silence: Duration) -> Result<(), String> 
 }
 
 impl Watched {
-    /// Creates the pages, unless another request completes them in the meantime.
+    /// Returns the pages. Reuses those of another request if they were completed while this request waited.
     async fn pages(&self) -> Pages {
         let arrived = Instant::now();
         let mut latest = self.latest.lock().await;

@@ -622,7 +622,7 @@ impl Store {
                 Answer::Refused(Refused::DiskFull) => return Err(Failure::DiskFull),
                 Answer::Refused(_) | Answer::NoLeader => return Err(Failure::NotLeader),
                 _ => {
-                    // The node may have stopped for a repair, and does not show yet that it no longer leads. The reads that have waited
+                    // The node may have stopped for a repair, and may still appear to be the leader. The reads that have waited
                     // for these changes must not continue without them.
                     self.state().lead = None;
                     return Err(Failure::Unknown);

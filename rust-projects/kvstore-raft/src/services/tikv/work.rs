@@ -23,7 +23,7 @@ const MAX_TIME: Duration = Duration::from_secs(10);
 const RECORD_BYTES: usize = 64 << 10;
 /// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;
-/// Requests of at most this size may together use twice [`MAX_BYTES`], so that large requests do not hold them up.
+/// Size in bytes up to which requests may together use twice [`MAX_BYTES`], so that large requests do not delay them.
 const MEDIUM_BYTES: usize = 1 << 20;
 /// A request may always use this number of bytes, no matter how much the other requests use.
 const MIN_BYTES: usize = 16 << 10;

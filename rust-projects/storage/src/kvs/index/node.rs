@@ -131,7 +131,7 @@ pub(super) struct Node<T> {
     pub(super) children: Box<[ArcSwap<T>]>,
     /// Upper bound for the number of children that have values.
     filled: AtomicU32,
-    /// The other children have no values for readers from this position on.
+    /// Position from which readers find no values in the children that `filled` does not count.
     emptied: AtomicU64,
 }
 

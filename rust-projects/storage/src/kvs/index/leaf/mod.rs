@@ -127,7 +127,7 @@ fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
 /// 4.2).
 ///
 /// The fingerprint contains the length of the key, if it is below 4095 bytes. Otherwise the fast path of a point read
-/// could take the end of a longer key for the requested key: a client can forge both the hash and the checksum.
+/// could mistake the end of a longer key for the requested key: a client can forge both the hash and the checksum.
 pub(super) fn fingerprint(key: &[u8]) -> u32 {
     let fold = |hash: u64, word: u64| {
         let product = (hash ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
