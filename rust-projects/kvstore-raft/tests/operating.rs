@@ -315,6 +315,7 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
     let _nodes = founders(&place);
     let admin = Admin::new(&place);
     place.ask(1, &["SET", "key", "value"]);
+    let mut accepted = 0;
     for node in 4..10 {
         let join = async |incarnation: u8| {
             let add = kvstore_raft::messages::Add {
@@ -331,5 +332,7 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
             .runtime
             .block_on(async { tokio::join!(join(1), join(2)) });
         assert!(first.is_err() || second.is_err(), "node {node}");
+        accepted += usize::from(first.is_ok() || second.is_ok());
     }
+    assert!(accepted > 0);
 }
