@@ -260,7 +260,10 @@ pub(super) fn export(
         // Ignore an error here: the first error is reported.
         let _ = std::fs::remove_file(partial);
     }
-    written
+    written.map_err(|failure| match failure {
+        Failure::Output(error) => write_error(error),
+        other => other,
+    })
 }
 
 fn export_to(

@@ -136,6 +136,21 @@ fn export_replaces_only_a_regular_file() {
 }
 
 #[test]
+fn export_names_the_file_that_it_cannot_write() {
+    let (server, dir) = Server::in_memory(&[]);
+    server.raw().set_large(1 << 20);
+    let file = dir.path().join("pairs.jsonl");
+    let export = Command::new("sh")
+        .args(["-c", "trap '' XFSZ; ulimit -f 1; exec \"$@\"", "sh", CLIENT])
+        .args(["export", file.to_str().unwrap()])
+        .args(["--addr", &server.addr.to_string()])
+        .output()
+        .unwrap();
+    let message = stderr(&export);
+    assert!(message.contains(file.to_str().unwrap()), "{message}");
+}
+
+#[test]
 fn scan_prints_keys_or_pairs_up_to_a_limit() {
     let (server, _dir) = Server::in_memory(&[]);
     let mut db = server.connect();
