@@ -444,6 +444,7 @@ fn settings(config: &Config, identity: &Identity) -> Settings {
         compact_bytes: segment_bytes,
         keep_bytes: segment_bytes / 4,
         pin_bytes: segment_bytes.saturating_mul(4),
+        read_reply_bytes: config.clients.client_memory_bytes() / 2 + (1 << 20),
         memory_limit: config.clients.data_limit(),
         member: Some(member(config, identity)),
         ..defaults

@@ -102,6 +102,16 @@ fn all_clients_share_one_memory_budget() {
 }
 
 #[test]
+fn memory_budget_limits_the_reply_to_a_read() {
+    let place = place(1, 1);
+    let _node = place.found_with(1, &["--max-client-memory-mib=32".into()]);
+    place.ask(1, &["SET", "k", &"x".repeat(1 << 20)]);
+    let mut client = test_support::connect(place.port(1));
+    let reply = test_support::call(&mut client, &[&["MGET"][..], &["k"; 20]].concat());
+    assert!(matches!(reply, wire::Reply::Error(text) if text.contains("reply")));
+}
+
+#[test]
 fn requests_before_an_invalid_request_are_executed() {
     let place = place(1, 1);
     let _node = place.start(1);

@@ -117,6 +117,7 @@ pub(crate) fn read(
     reader: &dyn Reader,
     moment: Moment<'_>,
     bounds: Bounds,
+    max_reply_bytes: usize,
 ) -> Result<Decided, MachineError> {
     let budget = Budget::new(bounds.read_by_one_read);
     let scanned = AtomicUsize::new(0);
@@ -129,6 +130,7 @@ pub(crate) fn read(
     };
     let read_bytes = || budget.read_bytes() + scanned.load(Ordering::Relaxed);
     let mut context = moment.context(&metered, Database::default());
+    context.max_reply_bytes = context.max_reply_bytes.min(max_reply_bytes);
     let (mut replies, mut bytes) = (Vec::with_capacity(request.len()), 0);
     for arguments in request {
         let reply = match Command::parse(arguments) {

@@ -195,6 +195,8 @@ pub struct Settings {
     pub retry: Duration,
     /// Time after which a request without an answer fails.
     pub give_up: Duration,
+    /// Maximum size of the reply to a read that is not in the log, in bytes. A fixed limit applies too. Servers may use different values.
+    pub read_reply_bytes: usize,
     /// Maximum number of bytes that one call of [`crate::Replica::step`] reads and writes to apply log entries, and that it reads to answer read
     /// requests. The next call continues with the remaining entries and requests.
     pub apply_bytes: usize,
@@ -228,6 +230,7 @@ impl Settings {
             member: None,
             retry: Duration::from_millis(500),
             give_up: Duration::from_secs(5),
+            read_reply_bytes: usize::MAX,
             apply_bytes: 64 << 20,
             flush_bytes: 32 << 20,
             compact_bytes: 64 << 20,

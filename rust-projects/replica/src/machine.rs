@@ -509,12 +509,23 @@ impl Machine {
     ///
     /// # Errors
     /// Errors of the engine.
-    pub(crate) fn read(&self, request: &Request, now: StoreTime) -> Result<Decided, MachineError> {
+    pub(crate) fn read(
+        &self,
+        request: &Request,
+        now: StoreTime,
+        max_reply_bytes: usize,
+    ) -> Result<Decided, MachineError> {
         let moment = Moment {
             now,
             ..self.own.moment(&self.local)
         };
-        decide::read(request, self.engine.latest(), moment, self.bounds)
+        decide::read(
+            request,
+            self.engine.latest(),
+            moment,
+            self.bounds,
+            max_reply_bytes,
+        )
     }
 
     /// Creates a snapshot of the current state, to be sent to another server.

@@ -143,7 +143,10 @@ impl Replica {
     /// After a [`MachineError`], this server must stop.
     pub fn read_stale(&self, request: &Request) -> Result<Vec<Reply>, MachineError> {
         let now = self.time().unwrap_or(self.machine.time());
-        Ok(self.machine.read(request, now)?.replies)
+        Ok(self
+            .machine
+            .read(request, now, self.settings.read_reply_bytes)?
+            .replies)
     }
 
     pub(crate) fn question_answered(&mut self, read: ReadState) {
@@ -210,7 +213,11 @@ impl Replica {
             let answer = match waiting.question {
                 Question::Request(ref request) => {
                     let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
-                    let decided = self.machine.read(request, StoreTime { steady_ms, ..now })?;
+                    let (now, limit) = (
+                        StoreTime { steady_ms, ..now },
+                        self.settings.read_reply_bytes,
+                    );
+                    let decided = self.machine.read(request, now, limit)?;
                     read_bytes.update(|before| before + decided.read_bytes);
                     if decided.expired_from_ms > applied_ms {
                         waiting.executed_ms = Some(steady_ms);

@@ -21,7 +21,7 @@ use replica::{
     Answer, Changes, MachineError, Order, PeerMessage, ReceivedSnapshot, Request, Snapshot,
     StateEngine,
 };
-use resp_server::{Client, Memory};
+use resp_server::{Client, Memory, coarse_time};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::Reply;
 
@@ -221,9 +221,16 @@ pub(crate) struct ResponseSender {
     place: Option<Permit>,
     /// The connection of the Redis client that waits for the response.
     client: Option<Arc<Client>>,
+    /// The [`coarse_time`] at which the request was queued.
+    queued: Duration,
 }
 
 impl ResponseSender {
+    /// Returns the time since the request was queued.
+    pub(crate) fn waited(&self) -> Duration {
+        coarse_time().saturating_sub(self.queued)
+    }
+
     pub(crate) fn tell(self, answer: Answer) {
         // Return the quota first, so that the client can use it for its next request.
         drop(self.place);
@@ -494,6 +501,7 @@ impl NodeHandle {
     ) -> Answer {
         let (answer, answered) = oneshot::channel();
         let asker = ResponseSender {
+            queued: coarse_time(),
             answer,
             place,
             client: None,

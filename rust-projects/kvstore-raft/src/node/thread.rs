@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use raft::{Index, Liveness, Message, NodeId};
+use raft::{Index, Liveness, Message, NodeId, Refused};
 use raft_log::RaftLog;
 use replica::{
     Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
@@ -41,6 +41,8 @@ const MAX_BATCH: usize = 4096;
 const MAX_BATCH_TIME: Duration = Duration::from_millis(50);
 /// Maximum time that the thread waits for a request, and usual time between two measurements of the disk space.
 const MAX_WAIT: Duration = Duration::from_millis(100);
+/// Time in the queue after which a stale read is refused. Its client may have gone, and slow reads must not delay later requests for long.
+const MAX_STALE_READ_WAIT: Duration = Duration::from_secs(5);
 /// Time for which writes to the log wait for disk space, which a purge may free. Then the replica restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
 /// The node warns if its disk has room for less than this number of bytes.
@@ -335,6 +337,10 @@ impl Node {
 
     /// Answers a stale read at once. If clients may have seen a newer state before a repair, asks the leader as for other reads.
     fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
+        if answer.waited() >= MAX_STALE_READ_WAIT {
+            answer.tell(Answer::Refused(Refused::Busy));
+            return Ok(());
+        }
         if self.replica.machine().applied().index < self.applied_before_repair {
             let client = self.client(answer, None);
             return self.step(Event::Read(vec![(client, request)]));
