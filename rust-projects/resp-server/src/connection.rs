@@ -36,8 +36,6 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 /// Maximum excess time after the client has closed the connection. Fast requests get more time, because a client may send writes after CLIENT
 /// REPLY OFF and close the connection at once.
 const MAX_TIME_AFTER_CLOSE: Duration = Duration::from_secs(3);
-/// Time without requests after which the server checks for a reset before it executes the next request.
-const RESET_CHECK_PAUSE: Duration = Duration::from_millis(500);
 /// Maximum time of one search for the end of the stream.
 const READ_AHEAD_TIMEOUT: Duration = Duration::from_millis(10);
 /// Number of bytes that a search reads for each millisecond of excess time. It is small, so that a fast sender waits instead of exceeding the memory
@@ -184,8 +182,6 @@ pub(crate) struct Connection<'a, S, H> {
     excess: ExcessTime,
     /// Total excess time since the client closed the connection.
     time_after_close: Duration,
-    /// Time from which the next request needs [`Connection::check_reset`].
-    reset_check_due: Duration,
     /// Number of reads, and total size of the replies, before the client has authenticated.
     restricted_turns: usize,
     restricted_reply_bytes: usize,
@@ -207,7 +203,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             read_size: ReadSize(IDLE_BUFFER_BYTES),
             excess: ExcessTime::default(),
             time_after_close: Duration::ZERO,
-            reset_check_due: Duration::ZERO,
             restricted_turns: 0,
             restricted_reply_bytes: 0,
             server: Arc::clone(&slot.server),
@@ -230,12 +225,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             self.report_memory();
             self.client.wait_for_memory().await;
             let (was_restricted, began) = (self.requests.is_restricted, coarse_time());
-            if !self.requests.input.is_empty() {
-                if began >= self.reset_check_due {
-                    self.check_reset().await?;
-                }
-                self.reset_check_due = began + RESET_CHECK_PAUSE;
-            }
             let mut next = self
                 .handler
                 .handle(&mut self.requests, &mut self.output)
@@ -306,18 +295,6 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             true => Next::Close,
             false => Next::Read,
         }
-    }
-
-    /// Fails if the client has reset the connection, for example while its request waited for other clients. A read would not show this,
-    /// because it returns the received requests first. An empty write sends nothing.
-    async fn check_reset(&mut self) -> io::Result<()> {
-        poll_fn(
-            |context| match Pin::new(&mut self.stream).poll_write(context, &[]) {
-                Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
-                _ => Poll::Ready(Ok(())),
-            },
-        )
-        .await
     }
 
     /// Fails if the client has gone and its requests take too long. `duration` is the time of a call of the handler that produced no replies.

@@ -342,25 +342,3 @@ fn large_requests_do_not_outrun_eviction() {
     }
     assert!(matches!(call(&mut client, "DBSIZE"), Reply::Integer(..20)));
 }
-
-#[test]
-fn waiting_request_of_a_reset_connection_is_not_executed() {
-    let server = TestServer::start(SyncPolicy::Always);
-    let (resume, resumed) = std::sync::mpsc::channel::<()>();
-    let (block, blocked) = std::sync::mpsc::channel();
-    let wait = move || {
-        block.send(()).unwrap();
-        resumed.recv().unwrap();
-    };
-    server.blocking.send(Box::new(wait)).unwrap();
-    blocked.recv().unwrap();
-    let reset = tokio::net::TcpSocket::from_std_stream(server.send("SET reset 1\r\n"));
-    reset.set_zero_linger().unwrap();
-    drop(reset);
-    drop(server.send("SET closed 1\r\n"));
-    resume.send(()).unwrap();
-    let mut client = server.client();
-    let mut exists = |key| test_support::call(&mut client, &["EXISTS", key]) == Reply::Integer(1);
-    test_support::until("the write is executed", || exists("closed").then_some(()));
-    assert!(!exists("reset"));
-}
