@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 use std::time::{Duration, Instant};
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time;
 use wire::{Limits, Protocol, ProtocolError, Request, RequestParser};
@@ -155,6 +155,19 @@ impl Requests {
                 None
             }
         }
+    }
+
+    /// Like [`Requests::take`], for a request that may outlive the connection. Copies the arguments if they would keep a much larger buffer in
+    /// memory.
+    pub fn take_detached(&mut self) -> Option<Request> {
+        let mut request = self.take()?;
+        let bytes = || request.args.iter().map(Bytes::len).sum::<usize>();
+        if self.peak_bytes > 2 * MAX_READ_BYTES && bytes() < self.peak_bytes / 2 {
+            for argument in &mut request.args {
+                *argument = Bytes::copy_from_slice(argument);
+            }
+        }
+        Some(request)
     }
 
     /// Takes back an executed request, so that the next request can use its memory.
@@ -582,6 +595,22 @@ mod tests {
             assert!(requests.take().is_some());
             assert_eq!([requests.take(), requests.take()], [None, None], "{login}");
         }
+    }
+
+    #[test]
+    fn small_detached_request_does_not_keep_a_large_buffer() {
+        let clients = Arc::new(Clients::new(Config::default(), Arc::default()));
+        let addr = ([127, 0, 0, 1], 1).into();
+        let mut requests = Requests::new(Arc::new(Client::new(1, addr, addr, clients)));
+        let mut input = Vec::new();
+        wire::encode_request(&[&b"ECHO"[..], &vec![0; 1 << 20]], &mut input);
+        wire::encode_request(&["GET", "key"], &mut input);
+        requests.input.extend_from_slice(&input);
+        requests.memory_bytes();
+        let buffer = requests.input.as_ptr_range();
+        let mut is_in_buffer =
+            || buffer.contains(&requests.take_detached().unwrap().args[1].as_ptr());
+        assert_eq!([is_in_buffer(), is_in_buffer()], [true, false]);
     }
 
     #[test]

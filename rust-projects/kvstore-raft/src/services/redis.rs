@@ -240,7 +240,7 @@ impl ClientHandler {
     /// with the connection afterwards.
     async fn plan(&mut self, requests: &mut Requests) -> Next {
         let (mut bytes, began) = (0, coarse_time());
-        while let Some(request) = self.postponed.take().or_else(|| requests.take()) {
+        while let Some(request) = self.postponed.take().or_else(|| requests.take_detached()) {
             if !self.steps.is_empty() && shows_earlier_commands(&request.args) {
                 self.postponed = Some(request);
                 return Next::Again;
