@@ -364,7 +364,10 @@ static LETTER_STARTS: [usize; 27] = {
         letter += 1;
         starts[letter] = end;
     }
-    assert!(starts[26] == COMMANDS.len(), "COMMANDS must be sorted");
+    assert!(
+        starts[26] == COMMANDS.len(),
+        "COMMANDS must be sorted by first letter"
+    );
     starts
 };
 
@@ -422,4 +425,14 @@ fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
         "ERR {} needs a connection",
         one_line(&args[0])
     ))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_in_the_table_are_sorted_and_unique() {
+        assert!(COMMANDS.is_sorted_by(|one, next| one.name < next.name));
+    }
 }

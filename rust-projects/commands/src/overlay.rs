@@ -26,7 +26,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
-use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage};
+use storage::{Direction, Entries, KeyRange, Keys, Op, Reader, Result, Usage, successor};
 
 type Scan<'a, T> = Box<dyn Iterator<Item = Result<T>> + Send + 'a>;
 
@@ -250,10 +250,9 @@ fn merge<'a, T: Send + 'a>(
 
 /// Returns the parts of `range` that are outside of all `deleted` ranges, in order.
 fn subtract(range: &KeyRange, deleted: &[KeyRange]) -> Vec<KeyRange> {
-    let successor = |key: &Bytes| Bytes::from([key, &[0][..]].concat());
     let first_key = |range: &KeyRange| match &range.start {
         Bound::Included(key) => key.clone(),
-        Bound::Excluded(key) => successor(key),
+        Bound::Excluded(key) => successor(key).into(),
         Bound::Unbounded => Bytes::new(),
     };
     let mut deleted: Vec<_> = deleted
@@ -270,7 +269,7 @@ fn subtract(range: &KeyRange, deleted: &[KeyRange]) -> Vec<KeyRange> {
             parts.push(KeyRange::half_open(start.clone(), from));
         }
         start = start.max(match to {
-            Bound::Included(key) => successor(key),
+            Bound::Included(key) => successor(key).into(),
             Bound::Excluded(key) => key.clone(),
             Bound::Unbounded => return parts,
         });

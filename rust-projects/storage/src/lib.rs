@@ -42,5 +42,5 @@ pub use fjall_engine::FjallEngine;
 pub use flush::flatten;
 pub use identity::{EngineKind, Identity, Owner, belongs_to_node};
 pub use memory::MemoryEngine;
-pub use range::KeyRange;
+pub use range::{KeyRange, successor};
 pub use sled_engine::SledEngine;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use crate::{Direction, Result};
+use crate::{Direction, Result, successor};
 
 /// Maximum memory for the spans, in bytes. Above it, all gaps are forgotten.
 const MAX_BYTES: usize = 4 << 20;
@@ -16,11 +16,6 @@ const SPAN_BYTES: usize = 100;
 
 /// A range of keys that includes its start and excludes its end.
 pub(crate) type Span = Range<Vec<u8>>;
-
-/// Returns the smallest key that is greater than `key`.
-pub(crate) fn successor(key: &[u8]) -> Vec<u8> {
-    [key, &[0]].concat()
-}
 
 /// Disjoint spans that together contain all keys of an engine.
 pub(crate) struct Occupied {

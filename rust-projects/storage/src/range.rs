@@ -7,6 +7,11 @@ use bytes::Bytes;
 use crate::Direction;
 use crate::log::varint_len;
 
+/// Returns the smallest key that is greater than `key`.
+pub fn successor(key: &[u8]) -> Vec<u8> {
+    [key, &[0]].concat()
+}
+
 /// A range of keys in byte order. Each end is included, excluded or unbounded.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KeyRange {
