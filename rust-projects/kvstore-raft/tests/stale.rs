@@ -4,10 +4,6 @@
 
 mod support;
 
-use std::io::{BufRead, BufReader, Write};
-use std::net::TcpStream;
-use std::time::Duration;
-
 use support::place;
 use test_support::{call, connect, leader, until};
 use wire::Reply;
@@ -43,29 +39,4 @@ fn node_without_majority_answers_only_stale_reads() {
     assert_eq!(call(&mut stale, &["READWRITE"]), Reply::OK);
     let read = call(&mut stale, &["GET", "key"]);
     assert!(is_refused(&read), "{read:?}");
-}
-
-#[test]
-fn stale_reads_that_have_waited_five_seconds_are_refused() {
-    let place = place(1, 1);
-    let mut node = place.start(1);
-    assert_eq!(place.ask(1, &["SET", "k", &"x".repeat(65_000)]), Reply::OK);
-    let line = |stream: &TcpStream| BufReader::new(stream).lines().next().unwrap().unwrap();
-    let readonly = |_| {
-        let mut stream = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
-        stream.write_all(b"READONLY\r\n").unwrap();
-        assert_eq!(line(&stream), "+OK");
-        stream
-    };
-    let streams: Vec<_> = (0..50).map(readonly).collect();
-    let slow = format!("MGET{}\r\n", " k".repeat(9000));
-    for mut stream in &streams {
-        stream.write_all(slow.as_bytes()).unwrap();
-    }
-    line(&streams[0]);
-    // The other reads are in the queue, and reach the time limit during the pause.
-    assert!(node.pause(true));
-    std::thread::sleep(Duration::from_secs(5));
-    assert!(node.pause(false));
-    assert!(streams[1..].iter().any(|it| line(it).starts_with("-BUSY")));
 }

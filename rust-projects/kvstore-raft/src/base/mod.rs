@@ -14,10 +14,41 @@ mod request_memory;
 pub(crate) mod tls;
 pub(crate) mod token;
 
+use std::sync::mpsc;
+use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Returns the current time in milliseconds since 1970.
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
     u64::try_from(since.unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
+}
+
+/// Runs `work` on a new thread. If the operating system cannot start one, runs it on the current thread.
+pub(crate) fn run_in_background(work: impl FnOnce() + Send + 'static) {
+    run_on(thread::Builder::new(), work);
+}
+
+fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
+    // `spawn` drops its argument if it fails, so the thread gets the work only after it has started.
+    let (sender, receiver) = mpsc::channel::<F>();
+    drop(thread.spawn(move || receiver.recv().map(|work| work())));
+    if let Err(mpsc::SendError(work)) = sender.send(work) {
+        work();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn work_runs_on_the_current_thread_only_if_no_thread_starts() {
+        for (stack_bytes, starts) in [(1 << 20, true), (usize::MAX / 4, false)] {
+            let (sender, receiver) = mpsc::channel();
+            let work = move || sender.send(thread::current().id()).unwrap();
+            run_on(thread::Builder::new().stack_size(stack_bytes), work);
+            assert_eq!(receiver.recv().unwrap() != thread::current().id(), starts);
+        }
+    }
 }

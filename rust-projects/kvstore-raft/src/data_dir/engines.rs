@@ -263,7 +263,7 @@ impl Inner {
             self.release(number);
         };
         match is_background {
-            true => drop(std::thread::spawn(work)),
+            true => crate::base::run_in_background(work),
             false => work(),
         }
     }

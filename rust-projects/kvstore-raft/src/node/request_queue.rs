@@ -226,9 +226,13 @@ pub(crate) struct ResponseSender {
 }
 
 impl ResponseSender {
-    /// Returns the time since the request was queued.
-    pub(crate) fn waited(&self) -> Duration {
-        coarse_time().saturating_sub(self.queued)
+    /// Refuses the request as busy if it was queued at least `max_wait` ago. Otherwise returns the sender.
+    pub(crate) fn refuse_after(self, max_wait: Duration) -> Option<Self> {
+        if coarse_time().saturating_sub(self.queued) < max_wait {
+            return Some(self);
+        }
+        self.tell(Answer::Refused(Refused::Busy));
+        None
     }
 
     pub(crate) fn tell(self, answer: Answer) {
@@ -600,6 +604,19 @@ mod tests {
         assert_eq!(state(&mut lead).await, Some(Answer::Unknown));
         assert!(matches!(state(&mut export).await, Some(None)));
         assert!(matches!(incoming.try_next(), Some(NodeRequest::Stop)));
+    }
+
+    #[tokio::test]
+    async fn request_is_refused_once_it_has_waited_too_long() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut read = pin!(inbox.ask(get(1), Consistency::StaleRead));
+        assert_eq!(state(&mut read).await, None);
+        let Some(NodeRequest::Execute(.., asker)) = incoming.try_next() else {
+            panic!("expected a client's request");
+        };
+        let asker = asker.refuse_after(Duration::MAX).unwrap();
+        assert!(asker.refuse_after(Duration::ZERO).is_none());
+        assert_eq!(Some(read.await), BUSY);
     }
 
     #[tokio::test]

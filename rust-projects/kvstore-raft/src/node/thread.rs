@@ -14,7 +14,7 @@ use std::ops::RangeInclusive;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
-use raft::{Index, Liveness, Message, NodeId, Refused};
+use raft::{Index, Liveness, Message, NodeId};
 use raft_log::RaftLog;
 use replica::{
     Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
@@ -28,8 +28,8 @@ use super::request_queue::{
     DataStatus, NodeHandle, NodeRequest, Report, RequestReceiver, ResponseSender, Status,
 };
 use crate::base::metrics::Consistency;
-use crate::base::now_ms;
 use crate::base::tls::AddressError;
+use crate::base::{now_ms, run_in_background};
 use crate::data_dir::DataDirError;
 use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::GROUP;
@@ -337,10 +337,9 @@ impl Node {
 
     /// Answers a stale read at once. If clients may have seen a newer state before a repair, asks the leader as for other reads.
     fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
-        if answer.waited() >= MAX_STALE_READ_WAIT {
-            answer.tell(Answer::Refused(Refused::Busy));
+        let Some(answer) = answer.refuse_after(MAX_STALE_READ_WAIT) else {
             return Ok(());
-        }
+        };
         if self.replica.machine().applied().index < self.applied_before_repair {
             let client = self.client(answer, None);
             return self.step(Event::Read(vec![(client, request)]));
@@ -534,9 +533,9 @@ impl Node {
     fn flush(&self, index: Index) {
         let engine = Arc::clone(self.replica.machine().engine());
         let inbox = self.inbox.clone();
-        std::thread::spawn(move || {
+        run_in_background(move || {
             let synced = engine.sync().map(drop);
-            inbox.send(NodeRequest::Flushed(engine, index, synced))
+            inbox.send(NodeRequest::Flushed(engine, index, synced));
         });
     }
 
@@ -544,12 +543,12 @@ impl Node {
     fn load(&self, to: NodeId, indexes: RangeInclusive<Index>) {
         let reader = self.log.reader(GROUP, indexes);
         let inbox = self.inbox.clone();
-        std::thread::spawn(move || {
+        run_in_background(move || {
             let entries = reader.and_then(|reader| {
                 let warn = |error: &raft_log::Error| tracing::warn!(to, %error, "cannot read old log entries, so the peer needs another snapshot");
                 reader.read().inspect_err(warn).ok()
             });
-            inbox.send(NodeRequest::Loaded(to, entries.unwrap_or_default()))
+            inbox.send(NodeRequest::Loaded(to, entries.unwrap_or_default()));
         });
     }
 
