@@ -40,6 +40,8 @@ const IDLE_BYTES: u64 = 64 << 10;
 const SMALL_BYTES: u64 = 1 << 20;
 /// Maximum size in bytes of a write that may use the whole reserve. Larger writes count as deletions of single keys.
 const MAX_ESSENTIAL_BYTES: u64 = 4 << 10;
+/// Maximum number of writes that may use the whole reserve within `Settings::retry`. The log is trimmed only once in this time.
+const MAX_ESSENTIAL_WRITES: u32 = 16;
 /// Number of checks, one per election timeout, after which a leader without progress steps down.
 const STALL_CHECKS: u32 = 4;
 /// The engine key of the safe points of TiKV's garbage collection. User keys never begin with this byte.
@@ -75,6 +77,10 @@ pub(crate) struct Disks {
     own: Option<Space>,
     /// Size in bytes of the writes that were not applied at the last measurement, or were accepted after it.
     spent: u64,
+    /// The part of `spent` that was accepted since the last measurement while the engine had no space.
+    spent_while_blocked: u64,
+    /// The end of the current period for [`MAX_ESSENTIAL_WRITES`], and the number of such writes in it.
+    essential: (Time, u32),
     /// Number of bytes that the requests since the last measurement write in addition to their arguments.
     extra: u64,
     /// Earlier values of `extra`, each with a log index. A measurement of the disk includes these bytes once that index is applied.
@@ -115,6 +121,19 @@ impl Disks {
         }
     }
 
+    /// Counts a write that may use the whole reserve. Such a write does not wait for earlier writes, because it may make room for them.
+    fn admit_essential(&mut self, bytes: u64, now: Time, period: Duration) -> Result<(), Refused> {
+        if now >= self.essential.0 {
+            self.essential = (now + period, 0);
+        }
+        if self.essential.1 >= MAX_ESSENTIAL_WRITES {
+            return Err(Refused::Busy);
+        }
+        self.essential.1 += 1;
+        self.spent += bytes;
+        Ok(())
+    }
+
     fn room_of(&self, peer: NodeId) -> u64 {
         self.reports
             .get(&peer)
@@ -144,7 +163,7 @@ impl Replica {
             .take_while(|entry| entry.id.index > applied);
         let bytes = unapplied.map(Entry::size).sum::<usize>() + self.scripts.waiting_bytes();
         self.disks.spent = bytes as u64 + self.unapplied_extra();
-        self.disks.dry_run_work = 0;
+        (self.disks.dry_run_work, self.disks.spent_while_blocked) = (0, 0);
         self.disks.own = Some(space);
         self.disks
             .reports
@@ -292,11 +311,16 @@ impl Replica {
             match purpose(self) {
                 Purpose::Growth => {}
                 Purpose::Essential if bytes <= MAX_ESSENTIAL_BYTES => {
-                    (spent, room) = (0, room + SMALL_BYTES);
+                    return self
+                        .disks
+                        .admit_essential(bytes, self.now.time, self.settings.retry);
                 }
                 // Do not wait for earlier writes that cannot be applied: this deletion may make room for them.
                 _ if self.disks.apply_again.is_some() => {
-                    (spent, room) = (0, own.reserved_for_deletions / 2);
+                    (spent, room) = (
+                        self.disks.spent_while_blocked,
+                        own.reserved_for_deletions / 2,
+                    );
                 }
                 _ => room += own.reserved_for_deletions / 2,
             }
@@ -309,6 +333,9 @@ impl Replica {
             return Err(Refused::Busy);
         }
         self.disks.spent += bytes;
+        if self.disks.apply_again.is_some() {
+            self.disks.spent_while_blocked += bytes;
+        }
         Ok(())
     }
 

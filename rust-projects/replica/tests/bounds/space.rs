@@ -405,6 +405,31 @@ fn large_request_with_flushall_cannot_use_the_whole_reserve() {
     assert_eq!(Some(answer), FULL);
 }
 
+#[test]
+fn flood_of_flushdb_cannot_use_the_whole_reserve() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    measure(&mut cluster, &[1], 0);
+    let clients = cluster.writes(1, &["FLUSHDB"; 100]);
+    measure(&mut cluster, &[1], 0);
+    assert_eq!(cluster.answer(clients[0]), Some(one(Reply::OK)));
+    assert_eq!(cluster.answer(clients[99]), crate::BUSY);
+    assert_eq!(write(&mut cluster, 1, "FLUSHDB"), crate::BUSY);
+    cluster.pass(500);
+    assert_eq!(write(&mut cluster, 1, "FLUSHDB"), Some(one(Reply::OK)));
+}
+
+#[test]
+fn deletions_behind_a_waiting_entry_share_the_reserve() {
+    let (mut cluster, _) = with_small_disk(|_| {});
+    cluster.write(1, &set(100_000));
+    let del = format!("DEL {:0600}", 0);
+    let clients = cluster.writes(1, &[&del, &del]);
+    assert_eq!(cluster.answer(clients[0]), None);
+    assert_eq!(cluster.answer(clients[1]), crate::BUSY);
+    measure(&mut cluster, &[1], AMPLE);
+    assert_eq!(write(&mut cluster, 1, &del), None);
+}
+
 /// Lets `node` send a write that the leader accepts just after the disks of its followers have become full.
 fn write_while_followers_fill_up(cluster: &mut Cluster, node: NodeId) {
     let leader = cluster.leader();
