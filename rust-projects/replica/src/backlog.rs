@@ -30,6 +30,7 @@ impl Bounds {
             read_by_writes: self.read_by_writes.min(allowance),
             read_by_one_read: self.read_by_one_read.min(allowance),
             counts_whole_values: true,
+            counts_blind_writes: true,
             ..self
         }
     }

@@ -50,6 +50,9 @@ pub(crate) struct Bounds {
     pub(crate) read_by_one_read: usize,
     /// If true, a value with chunks counts as read as soon as a writing command finds it, so that the command cannot build a long reply first.
     pub(crate) counts_whole_values: bool,
+    /// If true, blind writes always read the old value, and this counts as read. A request that may be discarded needs this limit: the old values
+    /// stay, so any number of requests could read them again.
+    pub(crate) counts_blind_writes: bool,
 }
 
 impl Default for Bounds {
@@ -64,6 +67,7 @@ impl Default for Bounds {
             // GET must be able to read the longest possible value.
             read_by_one_read: (512 + 64) << 20,
             counts_whole_values: false,
+            counts_blind_writes: false,
         }
     }
 }
@@ -272,10 +276,13 @@ fn execute(
     changes: &mut Batch,
 ) -> commands::Result<Reply> {
     budget.check()?;
-    // Servers differ in the old values that a blind write reads, but they must refuse the same commands.
-    if command.is_blind() {
-        return commands::execute(command, &context, changes);
-    }
+    // Servers differ in the old values that a blind write reads, but they must refuse the same commands. So these reads either do not count, or
+    // all servers make all of them.
+    let local = match command.is_blind() {
+        true if budget.counts_blind_writes => &LocalState::default(),
+        true => return commands::execute(command, &context, changes),
+        false => context.local,
+    };
     let before = budget.read_bytes();
     let reader = &Metered {
         reader: context.reader,
@@ -283,7 +290,12 @@ fn execute(
         scanned: None,
         expired: None,
     };
-    let reply = commands::execute(command, &Context { reader, ..context }, changes)?;
+    let context = Context {
+        reader,
+        local,
+        ..context
+    };
+    let reply = commands::execute(command, &context, changes)?;
     if context.version > Version::V0_1 {
         budget.charge_reply(command, &reply, before);
     }
@@ -359,6 +371,8 @@ struct Budget {
     read_bytes: AtomicUsize,
     /// See [`Bounds::counts_whole_values`].
     counts_whole_values: bool,
+    /// See [`Bounds::counts_blind_writes`].
+    counts_blind_writes: bool,
 }
 
 impl Budget {
@@ -367,12 +381,14 @@ impl Budget {
             max_bytes,
             read_bytes: AtomicUsize::new(0),
             counts_whole_values: false,
+            counts_blind_writes: false,
         }
     }
 
     fn for_writes(bounds: Bounds) -> Self {
         Self {
             counts_whole_values: bounds.counts_whole_values,
+            counts_blind_writes: bounds.counts_blind_writes,
             ..Self::new(bounds.read_by_writes)
         }
     }

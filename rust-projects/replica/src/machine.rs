@@ -336,7 +336,8 @@ impl Machine {
     /// much work.
     pub(crate) fn dry_run(&self, request: &Request, allowance: Option<usize>) -> (Batch, usize) {
         let (reader, mut batch) = (self.engine.latest(), Batch::new());
-        let bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
+        let mut bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
+        bounds.counts_blind_writes = true;
         let moment = self.own.moment(&self.local);
         // An error occurs again when the request is applied, and is handled then.
         let decided = decide::apply(request, reader, moment, bounds, false, &mut batch);

@@ -335,3 +335,39 @@ fn watch_of_an_unreadable_value_stops_the_machine() {
     let entries = [entry(1, 2, &["WATCH key"])];
     assert!(machine.apply(&entries, SERVER, BOOT, 10_000).is_err());
 }
+
+/// Returns a state machine with twenty values of 60 kB that have an expiry, and an MSET command that replaces them.
+fn with_large_values() -> (Machine, String) {
+    let mut machine = upgraded();
+    machine.bounds = Bounds::default();
+    let set = |key| entry(key, 1, &[&format!("SET {key} {:060000} EX 9", 0)]);
+    apply(&mut machine, &(1..=20).map(set).collect::<Vec<_>>());
+    let pairs: String = (1..=20).map(|key| format!(" {key} x")).collect();
+    (machine, format!("MSET{pairs}"))
+}
+
+/// A restart removes the keys from the Bloom filter in `LocalState`. The decision must not depend on that.
+#[test]
+fn full_backlog_limits_the_old_values_that_mset_reads() {
+    for restarts in [false, true] {
+        let (mut machine, mset) = with_large_values();
+        let replace = |key: Index| entry(20 + key, 1, &[&format!("SET {key} {:060000}", 1)]);
+        apply(&mut machine, &(1..=20).map(replace).collect::<Vec<_>>());
+        if restarts {
+            machine.reload().unwrap();
+        }
+        machine.own.backlog = backlog::MAX_BYTES;
+        let entries = [entry(41, 1, &[&mset]), entry(42, 1, &["SET 1 x", "INCR a"])];
+        let (_, effects) = machine.apply(&entries, SERVER, BOOT, usize::MAX).unwrap();
+        assert_eq!(effects.refused, [41]);
+        assert!(effects.read_bytes < 400_000);
+    }
+}
+
+#[test]
+fn dry_run_counts_the_old_values_that_mset_reads() {
+    let (machine, mset) = with_large_values();
+    let words = mset.split(' ').map(|word| Bytes::from(word.to_owned()));
+    let (_, work) = machine.dry_run(&vec![words.collect()], None);
+    assert!(work > 20 * 60_000);
+}
