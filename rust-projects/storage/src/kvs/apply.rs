@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 
 use super::format::{CHECK_LEN, Change, FRAME_LEN, FrameKind, FrameWriter, Record};
-use super::index::{Version, WARM};
+use super::index::Version;
 use super::pending::{Pending, PendingFrame};
 use super::read::{Scan, Step};
 use super::reserve::Purpose;
@@ -136,11 +136,7 @@ impl ApplyStep<'_> {
             if removed_later(&ranges, at, op) {
                 continue;
             }
-            if at % WARM == 0
-                && let Some(ahead) = ops[at..].first_chunk::<WARM>()
-            {
-                self.shared.index.warm(&ahead.each_ref().map(op_key));
-            }
+            self.shared.index.warm(ops, at, op_key);
             match op {
                 Op::Put { key, value } => self.put(key, value),
                 Op::Delete { key } => self.delete(key),

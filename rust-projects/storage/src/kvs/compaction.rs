@@ -12,6 +12,7 @@
 //!    tombstone that no longer hides a record is dropped.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -19,15 +20,15 @@ use bytes::Bytes;
 
 use super::format::{Change, Frame, HEADER_LEN, PlacedRecord};
 use super::hint::hint_path;
-use super::index::{Entry, Positions, Version};
+use super::index::{Positions, Version};
 use super::output::Output;
 use super::reserve::Purpose;
 use super::segment::{self, Segment};
 use super::shared::{EngineInner, lock, put_len, tombstone_len};
 use crate::{Error, Result};
 
-/// Number of index entries that compaction updates each time it takes the writer's lock.
-const PUBLISH_SLICE: usize = 256;
+/// Number of records that compaction handles at a time, for example each time it takes the writer's lock.
+const SLICE: usize = 256;
 /// Maximum total size of the segments that one compaction reads and keeps in memory, in bytes. A single segment may be
 /// larger, and small segments may be added.
 const MOST_READ: u64 = 128 << 20;
@@ -58,13 +59,28 @@ struct RangeMove {
     to: u32,
 }
 
+/// Copies of keys, one after the other in one allocation.
+#[derive(Debug, Default)]
+struct KeyList {
+    bytes: Vec<u8>,
+    ranges: Vec<Range<usize>>,
+}
+
+impl KeyList {
+    fn push(&mut self, key: &[u8]) {
+        let start = self.bytes.len();
+        self.bytes.extend_from_slice(key);
+        self.ranges.push(start..self.bytes.len());
+    }
+}
+
 /// The changes that compaction makes to the index once its output is durable.
 #[derive(Debug, Default)]
 struct Plan {
     moves: Vec<Move>,
     range_moves: Vec<RangeMove>,
     /// Keys of put records that were not copied, because no reader needs these values any more.
-    stale: Vec<Bytes>,
+    stale: KeyList,
     /// Bytes of superseded versions that were copied because open snapshots need them.
     pinned: u64,
 }
@@ -74,15 +90,6 @@ struct Plan {
 pub(super) struct Replaced {
     segments: Vec<Arc<Segment>>,
     plan: Plan,
-}
-
-impl Replaced {
-    /// Copies the keys, so that they do not keep the whole content of the segments in memory.
-    fn release_memory(&mut self) {
-        for key in &mut self.plan.stale {
-            *key = Bytes::copy_from_slice(key);
-        }
-    }
 }
 
 impl EngineInner {
@@ -113,11 +120,7 @@ impl EngineInner {
         let outcome = compacted.and_then(|segments| {
             *replaced = segments;
             let is_done = replaced.is_some();
-            let removed = self.remove_replaced(&mut replaced);
-            if let Some(left) = &mut *replaced {
-                left.release_memory();
-            }
-            removed.map(|()| is_done)
+            self.remove_replaced(&mut replaced).map(|()| is_done)
         });
         let _ = self.resize_reserve();
         outcome
@@ -361,9 +364,10 @@ impl EngineInner {
         self.segments.insert(&segment);
         self.segments
             .limit_open_files(&segment, &self.options.files);
-        for slice in plan.moves.chunks(PUBLISH_SLICE) {
+        for slice in plan.moves.chunks(SLICE) {
             let _writer = lock(&self.writer);
-            for Move { key, from, to } in slice {
+            for (at, Move { key, from, to }) in slice.iter().enumerate() {
+                self.index.warm(slice, at, |moved| &moved.key);
                 if self.index.relocate(key, *from, *to) == Some(true) {
                     let len = from
                         .value_len()
@@ -432,10 +436,15 @@ impl EngineInner {
 
     /// Stops counting the removed records of the keys `stale`. Drops the tombstones that no longer hide a record. No
     /// reader needs them either, because compaction copies each value that a reader can see.
-    fn settle(&self, stale: &[Bytes]) {
-        for slice in stale.chunks(PUBLISH_SLICE) {
+    fn settle(&self, stale: &KeyList) {
+        for ranges in stale.ranges.chunks(SLICE) {
+            let keys: Vec<_> = ranges
+                .iter()
+                .map(|range| &stale.bytes[range.clone()])
+                .collect();
             let mut writer = lock(&self.writer);
-            for key in slice {
+            for (at, key) in keys.iter().enumerate() {
+                self.index.warm(&keys, at, |key| key);
                 writer.key_memory.remove_stale(key);
                 if let Some((0, newest)) = self.index.forget_stale(key)
                     && !newest.is_put()
@@ -446,6 +455,22 @@ impl EngineInner {
                 }
             }
         }
+    }
+}
+
+/// The readers that need a version of a key.
+enum Need {
+    /// The version is the newest one.
+    NewReaders,
+    /// The version is superseded, but a reader at an earlier position may see it.
+    OlderReaders,
+    Nobody,
+}
+
+fn record_key<'a>(placed: &'a PlacedRecord<'_>) -> &'a [u8] {
+    match placed.record.change {
+        Change::Put { key, .. } | Change::Delete { key } => key,
+        Change::DeleteRange { .. } => &[],
     }
 }
 
@@ -462,10 +487,17 @@ struct CopyStep<'a, 'o> {
 
 impl CopyStep<'_, '_> {
     fn frame(&mut self, frame: &Frame<'_>) -> Result<()> {
-        for placed in frame.records().map_while(std::result::Result::ok) {
-            self.record(&placed)?;
+        let mut records = frame.records().map_while(std::result::Result::ok);
+        loop {
+            let slice: Vec<_> = records.by_ref().take(SLICE).collect();
+            for (at, placed) in slice.iter().enumerate() {
+                self.shared.index.warm(&slice, at, record_key);
+                self.record(placed)?;
+            }
+            if slice.len() < SLICE {
+                return Ok(());
+            }
         }
-        Ok(())
     }
 
     fn record(&mut self, placed: &PlacedRecord<'_>) -> Result<()> {
@@ -474,24 +506,23 @@ impl CopyStep<'_, '_> {
         match &placed.record.change {
             Change::Put { key, value } => {
                 let version = Version::put(seq, segment, offset, value.len() as u32);
-                match self.shared.index.entry(key) {
-                    Some(entry) if self.is_needed(&entry, &version) => {
-                        if entry.version() != version && self.positions.open.last() >= Some(&seq) {
-                            self.plan.pinned += placed.len;
-                        }
-                        self.copy(placed, key, version)
+                match self.need(key, version) {
+                    Need::Nobody => {
+                        self.plan.stale.push(key);
+                        return Ok(());
                     }
-                    _ => {
-                        self.plan.stale.push(self.bytes.slice_ref(key));
-                        Ok(())
+                    Need::OlderReaders if self.positions.open.last() >= Some(&seq) => {
+                        self.plan.pinned += placed.len;
                     }
+                    Need::OlderReaders | Need::NewReaders => {}
                 }
+                self.copy(placed, key, version)
             }
             Change::Delete { key } => {
                 let version = Version::tombstone(seq, segment, offset);
-                match self.shared.index.entry(key) {
-                    Some(entry) if entry.version() == version => self.copy(placed, key, version),
-                    _ => Ok(()),
+                match self.need(key, version) {
+                    Need::NewReaders => self.copy(placed, key, version),
+                    Need::OlderReaders | Need::Nobody => Ok(()),
                 }
             }
             Change::DeleteRange { .. } => match self.ranges.get(&offset) {
@@ -505,16 +536,21 @@ impl CopyStep<'_, '_> {
         }
     }
 
-    /// Returns whether `version` is still needed: it is the newest version of its key, or a reader may see it.
-    fn is_needed(&self, entry: &Entry, version: &Version) -> bool {
-        let mut superseded_at = None;
-        for kept in entry.versions() {
-            if kept == *version {
-                return superseded_at.is_none_or(|until| self.positions.any_in(kept.seq, until));
+    /// Returns who needs this `version` of `key`.
+    fn need(&self, key: &[u8], version: Version) -> Need {
+        self.shared.index.with_versions(key, |versions| {
+            let mut need = Need::NewReaders;
+            for kept in versions {
+                if kept == version {
+                    return need;
+                }
+                if !self.positions.any_in(version.seq, kept.seq) {
+                    break;
+                }
+                need = Need::OlderReaders;
             }
-            superseded_at = Some(kept.seq);
-        }
-        false
+            Need::Nobody
+        })
     }
 
     fn copy(&mut self, placed: &PlacedRecord<'_>, key: &[u8], from: Version) -> Result<()> {

@@ -46,7 +46,7 @@ pub(super) use self::builder::Builder;
 use self::leaf::{LEAF_MAX, Leaf, fingerprint};
 pub(super) use self::node::head;
 use self::node::{Mid, Top};
-pub(super) use self::version::{Entry, Found, Positions, ValueLocation, Version};
+pub(super) use self::version::{Found, Positions, ValueLocation, Version};
 pub(super) use self::view::LeafView;
 use crate::{Direction, KeyRange, Seq};
 
@@ -59,7 +59,7 @@ const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 const MAX_KEPT_KEY: usize = 256;
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has eight fast slots
 /// for this per thread.
-pub(super) const WARM: usize = 4;
+const WARM: usize = 4;
 
 /// The index; see the [module](self).
 pub(super) struct Index {
@@ -87,19 +87,26 @@ fn separator<'a>(before: &[u8], first: &'a [u8]) -> &'a [u8] {
 
 /// Methods for readers.
 impl Index {
-    /// Loads into the processor's cache the memory that [`Index::set`] will read for these keys. Several loads at the
-    /// same time take hardly longer than one.
-    pub(super) fn warm(&self, keys: &[&[u8]; WARM]) {
+    /// Speeds up a loop that looks up the `key` of each of `items`; call it before the item with index `at`. It loads the
+    /// memory for the next few keys into the processor's cache. Several loads at the same time take hardly longer than
+    /// one.
+    pub(super) fn warm<T>(&self, items: &[T], at: usize, key: impl Fn(&T) -> &[u8]) {
+        let Some(ahead) = items[at..]
+            .first_chunk::<WARM>()
+            .filter(|_| at.is_multiple_of(WARM))
+        else {
+            return;
+        };
         let top = self.top.load();
-        let leaves = keys.map(|key| {
+        let leaves = ahead.each_ref().map(key).map(|key| {
             let mid = top.children[top.child_for(key)].load();
             (mid.children[mid.child_for(key)].load(), fingerprint(key))
         });
         for (leaf, print) in &leaves {
             leaf.warm_cell(*print);
         }
-        for (leaf, _) in &leaves {
-            leaf.warm_room();
+        for (leaf, print) in &leaves {
+            leaf.warm_records(*print);
         }
     }
 
@@ -139,11 +146,17 @@ impl Index {
         })
     }
 
-    /// Returns the index entry of `key`, with all versions; `None` if the index does not contain the key.
-    pub(super) fn entry(&self, key: &[u8]) -> Option<Entry> {
+    /// Calls `f` with the versions of `key` that the index contains, newest first.
+    pub(super) fn with_versions<T>(
+        &self,
+        key: &[u8],
+        f: impl FnOnce(&mut dyn Iterator<Item = Version>) -> T,
+    ) -> T {
         self.with_leaf(key, |leaf| {
-            leaf.newest_record(key, fingerprint(key))
-                .map(|record| leaf.entry(record))
+            match leaf.newest_record(key, fingerprint(key)) {
+                Some(record) => f(&mut leaf.versions(record)),
+                None => f(&mut std::iter::empty()),
+            }
         })
     }
 
@@ -389,6 +402,12 @@ mod tests {
         }
     }
 
+    fn seqs_of(index: &Index, key: &[u8]) -> Vec<Seq> {
+        index.with_versions(key, |versions| {
+            versions.map(|version| version.seq).collect()
+        })
+    }
+
     fn nobody_before(seq: Seq) -> impl Fn() -> Positions {
         move || Positions {
             open: Vec::new(),
@@ -472,11 +491,10 @@ mod tests {
             index.set(b"k", Version::put(seq, 1, 0, 1), positions);
         }
         index.make_room(b"k", &positions);
-        let kept = index.entry(b"k").unwrap();
         let mut expected = vec![5, 20];
         expected.extend(90..=100);
         expected.reverse();
-        let kept_seqs: Vec<Seq> = kept.versions().map(|version| version.seq).collect();
+        let kept_seqs = seqs_of(&index, b"k");
         assert_eq!(kept_seqs, expected);
         assert_eq!(index.forget_stale(b"k").unwrap().0, 98);
         assert_eq!(
@@ -526,9 +544,7 @@ mod tests {
         for offset in [1, 2] {
             index.set(b"k", Version::put(4, 1, offset, 1), nobody_before(0));
         }
-        let seqs = index.entry(b"k").unwrap();
-        let seqs: Vec<Seq> = seqs.versions().map(|version| version.seq).collect();
-        assert_eq!(seqs, [4, 3]);
+        assert_eq!(seqs_of(&index, b"k"), [4, 3]);
         assert_eq!(index.get(b"k", || 4), Some(Version::put(4, 1, 2, 1)));
         assert_eq!(index.forget_stale(b"k").unwrap().0, 1);
     }
@@ -623,7 +639,7 @@ mod tests {
         for seq in 1..=3 {
             put(&index, b"k", seq);
         }
-        let newest = index.entry(b"k").unwrap().version();
+        let newest = index.get(b"k", || Seq::MAX).unwrap();
         assert_eq!(index.forget_stale(b"k"), Some((1, newest)));
         assert_eq!(index.forget_stale(b"k"), Some((0, newest)));
         assert_eq!(index.forget_stale(b"k"), Some((0, newest)));

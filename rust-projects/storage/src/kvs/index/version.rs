@@ -142,29 +142,6 @@ pub(crate) enum Found {
     Version(Version),
 }
 
-/// The index entry of a key at the time of the lookup.
-#[derive(Debug, Clone)]
-pub(crate) struct Entry {
-    newest: Version,
-    older: Vec<Version>,
-}
-
-impl Entry {
-    pub(super) fn new(newest: Version, older: Vec<Version>) -> Self {
-        Self { newest, older }
-    }
-
-    /// Returns the newest version of the key.
-    pub(crate) fn version(&self) -> Version {
-        self.newest
-    }
-
-    /// Returns all versions of the key that are still kept, newest first.
-    pub(crate) fn versions(&self) -> impl Iterator<Item = Version> + '_ {
-        std::iter::once(self.newest).chain(self.older.iter().copied())
-    }
-}
-
 /// The sequence numbers that current and future readers can use.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Positions {

@@ -36,7 +36,7 @@ use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
 use self::order::Ordered;
-use super::version::{Entry, Positions, ValueLocation, Version};
+use super::version::{Positions, ValueLocation, Version};
 use crate::Seq;
 
 /// Number of cells in the hash table of a leaf.
@@ -244,10 +244,16 @@ impl Leaf {
         std::hint::black_box(self.used.load(Ordering::Relaxed));
     }
 
-    /// Loads the memory for the next new record into the processor's cache.
-    pub(super) fn warm_room(&self) {
-        let used = self.used.load(Ordering::Relaxed) as usize;
-        std::hint::black_box(self.area.get(used).map(|word| word.load(Ordering::Relaxed)));
+    /// Loads into the processor's cache the record in the first hash table cell for `print`, and the memory for the next
+    /// new record.
+    pub(super) fn warm_records(&self, print: u32) {
+        let record = self.cells[print as usize % CELLS]
+            .word
+            .load(Ordering::Relaxed) as u32;
+        for at in [record + 3, self.used.load(Ordering::Relaxed)] {
+            let word = self.area.get(at as usize);
+            std::hint::black_box(word.map(|word| word.load(Ordering::Relaxed)));
+        }
     }
 
     /// Returns the newest record of `key`, whose fingerprint is `print`.
@@ -325,17 +331,14 @@ impl Leaf {
             })
     }
 
-    /// Returns the newest version at or before `seq` of the key whose newest record is `record`.
-    pub(super) fn visible_at(&self, record: At, seq: Seq) -> Option<Version> {
-        self.chain(record)
-            .map(|record| self.version(record))
-            .find(|version| version.seq <= seq)
+    /// Returns the versions of the key whose newest record is `record`, newest first.
+    pub(super) fn versions(&self, record: At) -> impl Iterator<Item = Version> + '_ {
+        self.chain(record).map(|record| self.version(record))
     }
 
-    pub(super) fn entry(&self, record: At) -> Entry {
-        let mut versions = self.chain(record).map(|record| self.version(record));
-        let newest = versions.next().expect("every key has a newest version");
-        Entry::new(newest, versions.collect())
+    /// Returns the newest version at or before `seq` of the key whose newest record is `record`.
+    pub(super) fn visible_at(&self, record: At, seq: Seq) -> Option<Version> {
+        self.versions(record).find(|version| version.seq <= seq)
     }
 }
 
