@@ -50,6 +50,9 @@ const MAX_TIME_STEP_MS: u64 = 600_000;
 const MAX_EXPIRED: usize = 1000;
 /// Estimate of the bytes that the removal of [`MAX_EXPIRED`] keys reads. It limits the number of such entries in one step.
 const EXPIRY_READ_BYTES: usize = 8 << 20;
+/// Number of bytes that a range deletion of a TiKV client counts towards the size of a step. All other reads and changes in the step are compared
+/// with each deleted range, so the time of a step grows with the square of their number.
+const RANGE_DELETION_BYTES: usize = 1 << 20;
 
 /// The state machine has failed, so this server must stop.
 #[derive(Debug, thiserror::Error)]
@@ -439,7 +442,7 @@ impl Machine {
             Body::Changes(changes) => {
                 let is_good = entry.id.term == changes.term && self.region.epoch == changes.epoch;
                 if is_good {
-                    self.change(&changes.batch, reader, batch)?;
+                    self.change(&changes.batch, reader, batch, effects)?;
                 }
                 effects.decided.push((entry.id, is_good));
             }
@@ -492,9 +495,13 @@ impl Machine {
         changes: &Batch,
         reader: &dyn Reader,
         batch: &mut Batch,
+        effects: &mut Effects,
     ) -> Result<(), MachineError> {
         let mut is_region_changed = false;
         for op in changes.ops() {
+            if matches!(op, Op::DeleteRange { .. }) {
+                effects.read_bytes += RANGE_DELETION_BYTES;
+            }
             is_region_changed |= matches!(op, Op::Put { key, .. } if Region::is_at(key));
             batch.push(op.clone());
         }

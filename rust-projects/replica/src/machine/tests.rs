@@ -371,3 +371,25 @@ fn dry_run_counts_the_old_values_that_mset_reads() {
     let (_, work) = machine.dry_run(&vec![words.collect()], None);
     assert!(work > 20 * 60_000);
 }
+
+#[test]
+fn batch_of_entries_ends_after_a_few_range_deletions() {
+    let mut machine = upgraded();
+    let epoch = machine.region.epoch;
+    let deletion = |index: Index| {
+        let mut batch = Batch::new();
+        batch.delete_range(KeyRange::prefix(format!("k{index}").as_bytes()));
+        let body = Body::Changes(crate::Changes {
+            term: 1,
+            epoch,
+            batch,
+        });
+        Entry {
+            id: LogId::new(1, index),
+            payload: Payload::Command(Record { stamp_ms: 1, body }.encode()),
+        }
+    };
+    let entries: Vec<_> = (1..=1000).map(deletion).collect();
+    let (applied, _) = machine.apply(&entries, SERVER, BOOT, 64 << 20).unwrap();
+    assert!(applied <= 64, "{applied}");
+}
