@@ -1,4 +1,6 @@
-//! Generated protobuf code only. The crates that send or receive these messages convert them to their own types.
+//! Generated protobuf code. The crates that send or receive these messages convert them to their own types.
+
+mod codec;
 
 /// Messages between the nodes of a cluster (`proto/peer.proto`).
 #[allow(clippy::all, missing_docs)]

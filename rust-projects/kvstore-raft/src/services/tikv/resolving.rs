@@ -158,11 +158,15 @@ async fn finish(
     let start_ts = primary.start_ts;
     let keys = distinct(primary.secondaries.clone().unwrap_or_default());
     let mut commit_ts = Some(primary.min_commit_ts);
+    let reads = match caller {
+        Caller::Client => Reads::Limited,
+        Caller::GarbageCollection => Reads::Unlimited,
+    };
     for keys in keys.chunks(RESOLVED_TOGETHER) {
         let Some(lowest) = commit_ts else { break };
         let keys = keys.to_vec();
         let check = CheckSecondaries { keys, start_ts };
-        let (held, term, mut decided) = store.decide(check, epoch, Reads::Unlimited).await?;
+        let (held, term, mut decided) = store.decide(check, epoch, reads).await?;
         if let (Caller::GarbageCollection, Ok(decided)) = (caller, &mut decided) {
             decided.changes = Batch::new();
         }

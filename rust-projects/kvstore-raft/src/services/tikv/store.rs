@@ -56,6 +56,8 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) const MAX_CHANGE_BYTES: usize = MAX_MESSAGE_BYTES / 4 * 3;
 /// Approximate memory of a change in addition to its bytes.
 const CHANGE_OVERHEAD_BYTES: usize = 64;
+/// Approximate memory of a latch in addition to its key.
+const LATCH_OVERHEAD_BYTES: usize = 192;
 
 /// The reason why a request was not executed.
 #[derive(Debug, thiserror::Error)]
@@ -121,7 +123,7 @@ impl From<storage::Error> for Failure {
 
 /// Maximum number of requests that check or resolve locks at the same time.
 const MAX_RESOLVING: usize = 32;
-/// Maximum number of long reads that change nothing. Each needs a thread, and continues after its client has disconnected.
+/// Maximum number of long reads that change nothing. Each needs a thread.
 const MAX_LONG_READS: usize = 32;
 
 /// The store of a node. It executes all requests of TiKV's clients.
@@ -132,7 +134,7 @@ pub(super) struct Store {
     pub(super) api: KnownApi,
     state: Mutex<State>,
     tickets: AtomicU64,
-    /// Size of the values that the running requests have read, and of their changes.
+    /// Size of the values that the running requests have read, and of their changes and latches.
     pub(super) used_bytes: Arc<AtomicUsize>,
     pub(super) long_reads: Semaphore,
     pub(super) to_leader: LeaderChannel,
@@ -440,7 +442,10 @@ impl Store {
         epoch: Epoch,
         reads: Reads,
     ) -> Result<(Held, Term, Result<Decided<R::Reply>, Failure>), Failure> {
-        let mut held = self.latch(request.keys_to_latch()).await?;
+        let keys = request.keys_to_latch();
+        let latch_bytes =
+            keys.iter().map(Bytes::len).sum::<usize>() + keys.len() * LATCH_OVERHEAD_BYTES;
+        let mut held = self.latch(keys).await?;
         held.no_deletion = Some(Arc::clone(&self.deleting).read_owned().await);
         let lead = match self.presumed_lead() {
             Some(lead) => lead,
@@ -464,8 +469,8 @@ impl Store {
                 read.and_then(|(decided, memory)| {
                     // A refusal keeps the memory too, because it may list many locks.
                     let (memory, decided) = (held.memory.insert(memory), decided?);
-                    // The changes can be much larger than the request, and may wait for the log.
-                    memory.add(size(&decided.changes))?;
+                    // The changes and the latches wait for the log, even after the client has disconnected.
+                    memory.add(size(&decided.changes) + latch_bytes)?;
                     Ok(decided)
                 })
             }

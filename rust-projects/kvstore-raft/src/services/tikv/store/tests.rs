@@ -423,3 +423,16 @@ async fn garbage_collection_finds_a_lock_that_is_not_applied_yet() {
     let lock = MvccReader::new(&*world.node.engine).lock(&key());
     assert_eq!(lock.unwrap(), None);
 }
+
+#[tokio::test]
+async fn latches_count_towards_the_memory_limit() {
+    let world = World::new();
+    let (store, start_ts) = (&world.store, world.timestamp().await);
+    let release = Release {
+        keys: (0..100).map(|byte| vec![byte; 8000].into()).collect(),
+        start_ts,
+        for_update_ts: start_ts,
+    };
+    let _decided = store.decide(release, world.epoch(), Reads::Limited).await;
+    assert!(store.used_bytes.load(Ordering::Relaxed) > 800_000);
+}
