@@ -9,7 +9,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::pin::Pin;
+use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker, ready};
@@ -29,6 +29,17 @@ const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Size of each socket buffer of a connection that can only request HTTP pages such as `/metrics`. Linux doubles the value.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
+
+tokio::task_local! {
+    /// The connection whose request the current task executes.
+    static CURRENT: Arc<Connection>;
+}
+
+/// Returns true if the current task executes a request of a client, and the client's connection is closed.
+pub(crate) fn client_has_gone() -> bool {
+    let is_closed = CURRENT.try_with(|connection| connection.is_closed.load(Ordering::Relaxed));
+    is_closed.unwrap_or(false)
+}
 
 /// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -103,6 +114,7 @@ impl Table {
             opened: now,
             is_admitted: AtomicBool::new(false),
             knows_token: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
             memory: AtomicUsize::new(0),
             stream: Mutex::new(Some((stream, Waker::noop().clone()))),
         });
@@ -163,6 +175,7 @@ pub(crate) struct Connection {
     /// Changes only while the table is locked.
     is_admitted: AtomicBool,
     knows_token: AtomicBool,
+    is_closed: AtomicBool,
     /// Bytes of this connection's [`Reservation`]s.
     memory: AtomicUsize,
     /// The stream, and the task that waits for it; `None` once the connection is closed.
@@ -232,8 +245,23 @@ impl Connection {
         });
     }
 
+    /// Runs a client's request. Drops it and returns `None` if the connection is closed when the request could continue. The HTTP/2 server
+    /// would first run the request's next step, and thousands of these steps can take minutes.
+    pub(super) async fn while_open<T>(
+        self: &Arc<Self>,
+        request: impl Future<Output = T>,
+    ) -> Option<T> {
+        let mut request = pin!(request);
+        let steps = std::future::poll_fn(|context| match client_has_gone() {
+            true => Poll::Ready(None),
+            false => request.as_mut().poll(context).map(Some),
+        });
+        CURRENT.scope(Arc::clone(self), steps).await
+    }
+
     /// Frees the file descriptor at once. The task of the connection gets an error.
     fn close(&self) {
+        self.is_closed.store(true, Ordering::Relaxed);
         let closed = lock(&self.stream).take();
         if let Some((_, task)) = closed {
             task.wake();
@@ -397,7 +425,7 @@ impl AsyncWrite for Socket {
 }
 
 #[cfg(test)]
-pub(super) mod tests {
+pub(crate) mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
@@ -419,6 +447,13 @@ pub(super) mod tests {
             ));
         }
         sockets
+    }
+
+    /// Runs `request` for a client. The client disconnects when the request calls the function that it receives.
+    pub(crate) async fn as_client<T>(request: impl AsyncFnOnce(&dyn Fn()) -> T) -> Option<T> {
+        let sockets = connect(&Table::new(8), 1, 1).await;
+        let connection = &sockets[0].connection;
+        connection.while_open(request(&|| connection.close())).await
     }
 
     fn still_open(sockets: &[Socket]) -> Vec<usize> {
@@ -486,5 +521,14 @@ pub(super) mod tests {
         assert_eq!(still_open(&sockets), [0, 2]);
         drop(held);
         assert_eq!(table.memory.load(Ordering::Relaxed), 0);
+    }
+
+    #[tokio::test]
+    async fn request_does_not_continue_after_its_client_has_gone() {
+        let request = async |disconnect: &dyn Fn()| {
+            disconnect();
+            tokio::task::yield_now().await;
+        };
+        assert_eq!(as_client(request).await, None);
     }
 }

@@ -187,7 +187,10 @@ impl Gate {
         }
         connection.admit_client();
         let response = request_memory::answer(routes, request, connection, self.max_memory_bytes);
-        response.await.unwrap_or_else(Status::into_http)
+        match connection.while_open(response).await {
+            Some(response) => response.unwrap_or_else(Status::into_http),
+            None => Status::cancelled("the connection is closed").into_http(),
+        }
     }
 
     /// Returns the refusal of a request whose connection has not proved that it knows the token; `None` if the request is allowed.

@@ -12,16 +12,17 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 use super::store::{Failure, Store};
+use crate::base::connections::client_has_gone;
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
 /// Maximum time for which a request may read on an async thread.
 const GLANCE_TIME: Duration = Duration::from_millis(5);
-/// Maximum time for which a request may read. Reading continues after the client has disconnected.
+/// Maximum time for which a request may read.
 const MAX_TIME: Duration = Duration::from_secs(10);
 /// For the limit [`GLANCE`], a value counts as `1 + length / RECORD_BYTES` records.
 const RECORD_BYTES: usize = 64 << 10;
-/// Maximum size of the values that the running requests have read, and of their changes. A request may keep all of them in memory.
+/// Maximum size of the values that the running requests have read, and of their changes and latches. A request may keep all of them in memory.
 const MAX_BYTES: usize = 256 << 20;
 /// Size in bytes up to which requests may together use twice [`MAX_BYTES`], so that large requests do not delay them.
 const MEDIUM_BYTES: usize = 1 << 20;
@@ -54,11 +55,22 @@ pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
 
 /// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it again with [`run_blocking`], so that a long
 /// scan does not hold up other tasks. The number of records is not known in advance: a scan for ten pairs may pass thousands of deleted ones.
-pub(super) fn look<T, E>(
+/// Fails if the client disconnects meanwhile.
+pub(super) fn look<T, E: From<Error>>(
     view: &dyn Reader,
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Result<T, E> {
-    glance(view, GLANCE_TIME, &work).unwrap_or_else(|| run_blocking(|| work(view)))
+    if let Some(done) = glance(view, GLANCE_TIME, &work) {
+        return done;
+    }
+    let deadline = &Deadline::after(Duration::MAX);
+    let view = LimitedReader {
+        view,
+        may_read: |_| true,
+        deadline,
+    };
+    let done = run_blocking(|| work(&view));
+    allowed(!deadline.was_missed(), done)?
 }
 
 /// Runs `work`. Stops it and returns `None` if it reads more than [`GLANCE`] records, or for longer than `max_time`.
@@ -173,23 +185,23 @@ fn add(counter: &AtomicUsize, more: usize) -> usize {
     counter.fetch_add(more, Ordering::Relaxed) + more
 }
 
-/// The time at which reading must stop.
+/// The time at which reading must stop. Reading stops earlier if the client disconnects.
 struct Deadline {
-    at: Instant,
+    at: Option<Instant>,
     was_missed: AtomicBool,
 }
 
 impl Deadline {
     fn after(time: Duration) -> Self {
         Self {
-            at: Instant::now() + time,
+            at: Instant::now().checked_add(time),
             was_missed: AtomicBool::new(false),
         }
     }
 
     /// Returns true if there is time for another read.
     fn allows(&self) -> bool {
-        let is_missed = Instant::now() >= self.at;
+        let is_missed = self.at.is_some_and(|at| Instant::now() >= at) || client_has_gone();
         self.was_missed.store(is_missed, Ordering::Relaxed);
         !is_missed
     }
@@ -231,7 +243,7 @@ fn allowed<T>(is_allowed: bool, record: T) -> storage::Result<T> {
     is_allowed.then_some(record).ok_or_else(too_much)
 }
 
-/// Returns the error of a refused read. No client sees it: the function that has set the limit replaces it.
+/// Returns the error of a refused read. No client sees it: the client has gone, or the function that has set the limit replaces it.
 fn too_much() -> Error {
     Error::Backend {
         engine: EngineKind::Kvs,
@@ -345,5 +357,21 @@ mod tests {
         assert!(glance(&engine, max_time, scans).is_none());
         let stopped = limited(&engine, &Arc::default(), max_time, scans);
         assert!(matches!(stopped, Err(Failure::ReplyTooLong)));
+    }
+
+    #[tokio::test]
+    async fn long_read_stops_when_its_client_has_gone() {
+        let engine = MemoryEngine::new();
+        let request = async |disconnect: &dyn Fn()| {
+            look(&engine, |view| {
+                for _ in 0..1000 {
+                    view.get(b"k")?;
+                }
+                disconnect();
+                view.get(b"k")
+            })
+        };
+        let read = crate::base::connections::tests::as_client(request).await;
+        assert!(matches!(read, Some(Err(_))), "{read:?}");
     }
 }
