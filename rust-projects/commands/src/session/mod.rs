@@ -44,6 +44,9 @@ use transaction::Transaction;
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
 
+/// The error for a request that an overloaded server refuses.
+pub const OVERLOADED: &str = "BUSY the request has waited too long for slow requests of other clients; nothing was done, try again later";
+
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Decision {
@@ -133,6 +136,11 @@ pub trait ServerInfo {
     /// Returns true if commands are executed through a replicated log. Such a server has READONLY, and its transactions contain only commands
     /// over the data.
     fn is_replicated(&self) -> bool {
+        false
+    }
+
+    /// Returns true if the session must refuse the commands that can be slow although they read few records.
+    fn is_overloaded(&self) -> bool {
         false
     }
 
@@ -359,7 +367,25 @@ impl Session {
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
         }
+        if host.is_overloaded() {
+            let queued = self.transaction.as_ref().filter(|_| name == "EXEC");
+            if can_be_slow(&command) || queued.is_some_and(|open| open.contains(can_be_slow)) {
+                return Err(Reply::error(OVERLOADED));
+            }
+        }
         Ok(command)
+    }
+}
+
+/// Returns true for scripts, and for the commands that work on all keys, all connections or all settings.
+fn can_be_slow(command: &Command<'_>) -> bool {
+    match command.name() {
+        "CLIENT" => [b"LIST", b"KILL"]
+            .iter()
+            .any(|name| command.args[1].eq_ignore_ascii_case(*name)),
+        "COMMAND" | "CONFIG" | "DBSIZE" | "FLUSHALL" | "FLUSHDB" | "INFO" | "KEYS"
+        | "RANDOMKEY" | "SCAN" | "SLOWLOG" => true,
+        _ => command.flow() == CommandKind::Script,
     }
 }
 

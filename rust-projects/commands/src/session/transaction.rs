@@ -30,6 +30,12 @@ impl Transaction {
         self.requests.len()
     }
 
+    /// Returns true if `matches` is true for one of the queued commands.
+    pub(super) fn contains(&self, matches: fn(&Command<'_>) -> bool) -> bool {
+        let mut commands = self.requests.iter().flat_map(|args| Command::parse(args));
+        commands.any(|command| matches(&command))
+    }
+
     /// Queues a request for EXEC. Marks the transaction as failed if it would take more than `max_bytes`.
     pub(super) fn queue(&mut self, args: &[Bytes], max_bytes: usize) -> Reply {
         let bytes: usize = args

@@ -1,7 +1,7 @@
 //! Executes the requests of a connection, and holds back the replies until the writes are durable.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use commands::Session;
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
@@ -10,6 +10,7 @@ use wire::{Reply, Request};
 
 use super::Shared;
 use super::decider::AfterReply;
+use super::overload::{LATE_READ_BYTES, MAX_WAIT, SLOW_BURST};
 
 /// Maximum number of requests in a burst, which is executed under one lock.
 const BURST_REQUESTS: usize = 1024;
@@ -22,14 +23,19 @@ const BURST_TIME: Duration = Duration::from_millis(50);
 
 /// The part of a connection that executes the client's requests.
 pub(crate) struct ClientHandler {
+    state: ClientState,
+    shared: Arc<Shared>,
+}
+
+struct ClientState {
     session: Session,
     client: Arc<Client>,
-    shared: Arc<Shared>,
 }
 
 /// The result of executing a burst of requests.
 struct Executed {
     requests: usize,
+    duration: Duration,
     /// The replies are sent once all changes up to this position are as durable as the sync policy promises.
     position: Seq,
     next: Next,
@@ -38,21 +44,26 @@ struct Executed {
 impl ClientHandler {
     pub(crate) fn new(client: Arc<Client>, shared: &Arc<Shared>) -> Self {
         Self {
-            session: Session::new(client.id()),
-            client,
+            state: ClientState {
+                session: Session::new(client.id()),
+                client,
+            },
             shared: Arc::clone(shared),
         }
     }
+}
 
+impl ClientState {
     /// Executes `request` and the requests that have arrived after it, and appends their replies. Gives `request` back if the memory budget
-    /// is exceeded.
+    /// is exceeded. `arrived` is the [`coarse_time`] from which `request` has waited.
     fn execute(
         &mut self,
+        shared: &Shared,
         mut request: Request,
+        arrived: Duration,
         requests: &mut Requests,
         replies: &mut Vec<u8>,
     ) -> Result<Executed, Request> {
-        let shared = &self.shared;
         let mut burst = shared.decider.burst();
         // Check this under the lock, so that several threads cannot each add a large reply to a full budget.
         if self.client.is_budget_exceeded() {
@@ -60,7 +71,12 @@ impl ClientHandler {
         }
         let mut count = 0;
         let mut began = coarse_time();
-        let deadline = began + BURST_TIME;
+        let (start, deadline) = (Instant::now(), began + BURST_TIME);
+        burst.is_late = began - arrived > MAX_WAIT;
+        let max_read_bytes = match burst.is_late {
+            true => LATE_READ_BYTES,
+            false => BURST_READ_BYTES,
+        };
         let next = loop {
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
             let (session, ended) = (&self.session, coarse_time());
@@ -80,7 +96,7 @@ impl ClientHandler {
             }
             if count == BURST_REQUESTS
                 || replies.len() >= BURST_REPLY_BYTES
-                || burst.read_bytes() >= BURST_READ_BYTES
+                || burst.read_bytes() >= max_read_bytes
                 || ended >= deadline
             {
                 break Next::Again;
@@ -97,6 +113,7 @@ impl ClientHandler {
         self.client.record_session(&self.session);
         Ok(Executed {
             requests: count,
+            duration: start.elapsed(),
             position,
             next,
         })
@@ -106,7 +123,8 @@ impl ClientHandler {
 impl Handler for ClientHandler {
     fn next_message(&self) -> Option<Event> {
         // A single server stays the master, so a subscriber never gets a message.
-        self.session
+        self.state
+            .session
             .is_subscribed()
             .then(|| Box::pin(std::future::pending()) as Event)
     }
@@ -116,23 +134,36 @@ impl Handler for ClientHandler {
         let Some(mut request) = requests.take() else {
             return Next::Read;
         };
+        let (queue, arrived) = (&self.shared.queue, coarse_time());
+        let turn = match queue.is_used(arrived) {
+            true => queue.wait().await,
+            false => None,
+        };
         let executed = loop {
-            match self.execute(request, requests, replies) {
+            match self
+                .state
+                .execute(&self.shared, request, arrived, requests, replies)
+            {
                 Ok(executed) => break executed,
                 Err(postponed) => request = postponed,
             }
-            self.client.wait_for_memory().await;
+            self.state.client.wait_for_memory().await;
         };
         let committer = &self.shared.committer;
-        // Let other connections execute their pending requests first. One commit then covers all of them, and a client with many pipelined
-        // connections is woken once for many replies.
-        if executed.requests > 1 || !committer.has_acknowledged(executed.position) {
-            tokio::task::yield_now().await;
+        if executed.duration >= SLOW_BURST {
+            queue.admit_others(turn, executed.duration).await;
+        } else {
+            drop(turn);
+            // Let other connections execute their pending requests first. One commit then covers all of them, and a client with many pipelined
+            // connections is woken once for many replies.
+            if executed.requests > 1 || !committer.has_acknowledged(executed.position) {
+                tokio::task::yield_now().await;
+            }
         }
         if let Err(unknown) = committer.wait(executed.position).await {
             // Each of these replies may be based on data that was lost, so none is sent.
             replies.clear();
-            Reply::error(unknown.to_string()).encode(self.session.protocol(), replies);
+            Reply::error(unknown.to_string()).encode(self.state.session.protocol(), replies);
             return Next::Close;
         }
         executed.next
@@ -141,6 +172,6 @@ impl Handler for ClientHandler {
 
 impl Drop for ClientHandler {
     fn drop(&mut self) {
-        self.shared.decider.end(&mut self.session);
+        self.shared.decider.end(&mut self.state.session);
     }
 }

@@ -13,6 +13,7 @@ mod handler;
 mod host;
 mod http;
 mod open;
+mod overload;
 mod pending;
 #[cfg(test)]
 mod tests;
@@ -89,6 +90,7 @@ pub enum ServerError {
 /// State shared by all connections.
 struct Shared {
     decider: Executor,
+    queue: overload::Queue,
     committer: Arc<Committer>,
     host: ServerHost,
 }
@@ -249,6 +251,7 @@ fn share(
     let expired_keys = Arc::clone(&decider.expired_keys);
     Ok(Arc::new(Shared {
         decider,
+        queue: overload::Queue::new(),
         committer: Arc::clone(committer),
         host: ServerHost {
             backups: backup::Backups::new(opened.checkpoint, &config.data_dir),

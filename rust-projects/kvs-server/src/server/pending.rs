@@ -114,6 +114,8 @@ pub(crate) struct View<'a> {
     pub(crate) engine: &'a dyn Durability,
     /// True after a failed commit: changes that were not acknowledged must not be returned.
     pub(crate) has_failed: bool,
+    /// True if the request has waited for too long (see `overload`).
+    pub(crate) is_late: bool,
     pub(crate) pending: &'a RefCell<Pending>,
     pub(crate) host: &'a dyn ServerInfo,
     /// Number of bytes that commands have read from the engine.
@@ -190,6 +192,10 @@ impl Reader for View<'_> {
 impl ServerInfo for View<'_> {
     fn connections(&self) -> &dyn Connections {
         self.host.connections()
+    }
+
+    fn is_overloaded(&self) -> bool {
+        self.is_late
     }
 
     fn info(&self, sections: &[String]) -> String {

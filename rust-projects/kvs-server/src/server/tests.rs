@@ -180,12 +180,13 @@ fn stop_does_not_reset_a_connection_with_unread_requests() {
     server.wait_until_applied(1);
     stream.write_all(b"SET b 2\r\n").unwrap();
     drop(server.stop.take());
-    while TcpStream::connect(server.addr).is_ok() {
-        thread::sleep(Duration::from_millis(1));
-    }
+    test_support::until("the server stops listening", || {
+        TcpStream::connect_timeout(&server.addr, DEADLINE).err()
+    });
     server.disk.release_syncs();
     // A reset would discard the replies that are still on their way.
     let mut replies = String::new();
+    stream.set_read_timeout(Some(DEADLINE)).unwrap();
     stream.read_to_string(&mut replies).unwrap();
     assert_eq!((&*replies, server.engine.applied()), ("+OK\r\n", 1));
 }

@@ -208,3 +208,42 @@ fn clients_that_set_ttls_also_remove_expired_keys() {
     }
     assert_eq!(call(&mut client, "DBSIZE"), Reply::Integer(1));
 }
+
+#[test]
+fn late_requests_are_executed_only_if_they_are_cheap() {
+    let server = TestServer::start(SyncPolicy::Never);
+    let mut client = server.client();
+    call(&mut client, "SETRANGE large 1000000 x");
+    call(&mut client, &format!("SET small {}", "x".repeat(60_000)));
+    let mut streams: Vec<_> = (0..2).map(|_| server.send("")).collect();
+    for stream in &mut streams {
+        expect(stream, &["MULTI", "EVAL return 0"], &["+OK", "+QUEUED"]);
+    }
+    let mut scripts: Vec<_> = (0..40).map(|_| server.send("")).collect();
+    for stream in &mut scripts {
+        expect(stream, &["PING"], &["+PONG"]);
+    }
+    // Block the server's only thread, so that all requests wait in the kernel. Each script takes one second.
+    let (sent, has_sent) = std::sync::mpsc::channel::<()>();
+    let (block, is_blocked) = std::sync::mpsc::channel();
+    let wait = move || assert!(block.send(()).is_ok() && has_sent.recv().is_err());
+    server.blocking.send(Box::new(wait)).unwrap();
+    is_blocked.recv_timeout(DEADLINE).unwrap();
+    for stream in &mut scripts {
+        stream.write_all(b"EVAL 'while 1 do end' 0\n").unwrap();
+    }
+    let expensive = ["GETDEL large", "MGET small small small small small"];
+    for (stream, request) in streams.iter_mut().zip(expensive) {
+        stream
+            .write_all(format!("EXEC\nSET a 1\n{request}\n").as_bytes())
+            .unwrap();
+    }
+    drop((sent, scripts));
+    let busy = commands::OVERLOADED;
+    let replies =
+        format!("-EXECABORT Transaction discarded because of: {busy}\r\n+OK\r\n-{busy}\r\n");
+    for stream in &mut streams {
+        receive(stream, &replies);
+    }
+    assert_eq!(call(&mut client, "EXISTS large a"), Reply::Integer(2));
+}
