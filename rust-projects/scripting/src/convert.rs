@@ -72,7 +72,9 @@ impl ReplyBuilder<'_> {
             _ => Reply::Null,
         };
         self.bytes += match &reply {
-            Reply::Bulk(text) => ITEM_BYTES + text.len(),
+            Reply::Bulk(text) | Reply::BigNumber(text) | Reply::Verbatim { text, .. } => {
+                ITEM_BYTES + text.len()
+            }
             Reply::Simple(text) | Reply::Error(text) => ITEM_BYTES + text.len(),
             _ => ITEM_BYTES,
         };
@@ -92,6 +94,26 @@ impl ReplyBuilder<'_> {
         }
         if let Ok(number) = table.raw_get("double") {
             return Ok(Reply::Double(number));
+        }
+        if let Value::String(digits) = table.raw_get("big_number")? {
+            let blank = |&byte| {
+                if matches!(byte, b'\r' | b'\n') {
+                    b' '
+                } else {
+                    byte
+                }
+            };
+            return Ok(Reply::BigNumber(
+                digits.as_bytes().iter().map(blank).collect(),
+            ));
+        }
+        if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
+            && let Value::String(name) = verbatim.raw_get("format")?
+            && let Value::String(text) = verbatim.raw_get("string")?
+        {
+            let format = [0, 1, 2].map(|at| name.as_bytes().get(at).copied().unwrap_or(b' '));
+            let text = Bytes::copy_from_slice(&text.as_bytes());
+            return Ok(Reply::Verbatim { format, text });
         }
         if let Value::Table(map) = table.raw_get("map")? {
             let pairs = map.pairs().map(|pair| {

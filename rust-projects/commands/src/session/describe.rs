@@ -42,7 +42,7 @@ pub(super) fn execute(args: &[Bytes]) -> Reply {
         _ if rest.is_empty() => Reply::Array(COMMANDS.iter().map(info).collect()),
         _ => Reply::Array(
             rest.iter()
-                .map(|name| find(name).map_or(Reply::NullArray, info))
+                .map(|name| find(name).map_or(Reply::Null, info))
                 .collect(),
         ),
     }
