@@ -4,6 +4,7 @@
 //! that have not authenticated, then the largest. Redis does the same with `maxmemory-clients`. The other connections pause until the closed ones
 //! have freed their memory. This cannot deadlock, because closing a connection does not wait for its client.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -16,12 +17,14 @@ use tokio::task::AbortHandle;
 
 use crate::log_limit::LogLimit;
 use crate::monitor::{Monitor, Monitors};
-use crate::passwords::Failures;
+use crate::passwords::{Failures, network_of};
 use crate::slowlog::SlowLog;
 use crate::{Config, Stats, coarse_time, lock};
 
 /// Memory is rounded down to a multiple of this size. So a connection with small requests and replies takes no lock, and is never closed.
 const MEMORY_UNIT_BYTES: usize = 16 << 10;
+/// Maximum number of connections among which the server chooses one to make room for a new connection.
+const MAX_CANDIDATES: usize = 128;
 
 /// A purpose for which a connection uses memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -129,12 +132,24 @@ impl Clients {
         }
     }
 
-    /// Closes the oldest connection that has not authenticated. Returns false if there is none.
+    /// Closes an old connection that has not authenticated. Returns false if there is none.
+    ///
+    /// Chooses the network with the most such connections, so that a flood closes its own connections. Looks only at the older half of them, so that
+    /// a new connection has time to authenticate.
     pub(crate) fn close_unauthenticated(&self) -> bool {
         let list = lock(&self.list);
-        let mut entries = list.entries.values();
-        let oldest = entries.find(|entry| !entry.is_authenticated && !entry.client.is_closing());
-        oldest.map(Entry::close).is_some()
+        let entries = list.entries.values();
+        let waiting = entries.filter(|entry| !entry.is_authenticated && !entry.client.is_closing());
+        let oldest: Vec<_> = waiting.take(2 * MAX_CANDIDATES).collect();
+        let mut by_network = BTreeMap::new();
+        for (index, entry) in oldest[..oldest.len().div_ceil(2)].iter().enumerate() {
+            let network = network_of(entry.client.peer.ip());
+            by_network.entry(network).or_insert((0, Reverse(index))).0 += 1;
+        }
+        let busiest = by_network.into_values().max();
+        busiest
+            .map(|(_, Reverse(index))| oldest[index].close())
+            .is_some()
     }
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
@@ -315,10 +330,49 @@ mod tests {
             let (clients, all) = four_clients(budget_mib);
             for _ in 0..lines {
                 assert!(closing(&clients).is_empty());
-                all[1].add_monitor_line(&vec![0; MIB]);
+                all[1].add_monitor_line(&vec![0; MIB].into());
             }
             assert_eq!(closing(&clients), [1]);
         }
+    }
+
+    #[tokio::test]
+    async fn monitor_copies_its_lines_in_small_parts() {
+        let (_, all) = four_clients(10);
+        let lines = [1, 2].map(|byte| vec![byte; MIB]);
+        lines
+            .iter()
+            .for_each(|line| all[1].add_monitor_line(&line[..].into()));
+        for line in lines {
+            let mut output = Vec::new();
+            all[1].take_monitor_lines(&mut output);
+            assert!(output == line);
+        }
+        assert_eq!(all[1].memory_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn closed_monitors_free_their_lines_at_once() {
+        let (clients, all) = four_clients(12);
+        for _ in 0..12 {
+            all.iter()
+                .for_each(|it| it.add_monitor_line(&vec![0; MIB].into()));
+        }
+        assert_eq!(closing(&clients).len(), 3);
+        assert!(!all[0].is_budget_exceeded());
+    }
+
+    #[tokio::test]
+    async fn flood_from_one_network_closes_its_own_connections() {
+        let clients = Arc::new(Clients::new(Config::default(), Arc::default()));
+        for id in 0..20 {
+            let network = u16::from(id > 0);
+            let peer = SocketAddr::from(([0x2001, 0xdb8, 0, network, 0, 0, 0, id], 1));
+            let client = Client::new(id.into(), peer, peer, Arc::clone(&clients));
+            clients.insert(Arc::new(client), tokio::spawn(async {}).abort_handle());
+        }
+        assert!((0..3).all(|_| clients.close_unauthenticated()));
+        assert_eq!(closing(&clients), [1, 2, 3]);
     }
 
     #[tokio::test]

@@ -298,7 +298,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             self.requests.shrink();
         }
         if self.client.monitor.is_on() {
-            self.output.extend(self.client.take_monitor_lines());
+            self.client.take_monitor_lines(&mut self.output);
         }
         if let Some(error) = self.requests.error.take() {
             self.report(error);

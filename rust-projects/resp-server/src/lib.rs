@@ -11,7 +11,7 @@
 //! - Clients that write a whole pipeline before they read the first reply make progress.
 //! - All connections share one memory budget, [`ClientOptions::client_memory_bytes`]. If they exceed it, the server closes the largest ones.
 //! - Unsent replies never keep growing: a connection executes no further request until the replies to the previous ones are sent.
-//! - Clients without the password cannot use up all connections: if there are too many, the server closes the oldest connection that has not
+//! - Clients without the password cannot use up all connections: if there are too many, the server closes an old connection that has not
 //!   authenticated.
 //! - An idle connection holds at most 4 KiB of buffers, and a client that vanished is noticed after a few minutes.
 //!

@@ -1,7 +1,9 @@
 //! MONITOR: sends a line about each command of the server to the clients that asked for it.
 //!
-//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory budget, and have a limit of their own.
+//! A command never waits for a monitor. The unsent lines of a monitor count towards the memory budget, and have a limit of their own. All monitors share
+//! one copy of each line, because the allocator would keep several times the size of many growing buffers.
 
+use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::UNIX_EPOCH;
@@ -15,6 +17,10 @@ use crate::{Client, Memory, lock};
 
 /// Size of the unsent lines at which the server closes a monitor, in bytes.
 const MAX_UNSENT_BYTES: usize = 32 << 20;
+/// Memory for one element of the queue of unsent lines, in bytes.
+const LINE_OVERHEAD_BYTES: usize = 32;
+/// Size from which a connection copies no further lines into its output, in bytes.
+const OUTPUT_BYTES: usize = 64 << 10;
 /// Limits of a line: number of arguments, and bytes per argument.
 const MAX_ARGUMENTS: usize = 128;
 const MAX_ARGUMENT_BYTES: usize = 1024;
@@ -31,8 +37,14 @@ pub(crate) struct Monitors {
 #[derive(Debug, Default)]
 pub(crate) struct Monitor {
     is_on: AtomicBool,
-    unsent: Mutex<Vec<u8>>,
+    unsent: Mutex<Unsent>,
     pub(crate) line_added: Notify,
+}
+
+#[derive(Debug, Default)]
+struct Unsent {
+    lines: VecDeque<Arc<[u8]>>,
+    bytes: usize,
 }
 
 impl Monitor {
@@ -51,7 +63,7 @@ impl Client {
         self.clients.stats.commands.add_call(command);
         let monitors = &self.clients.monitors;
         if monitors.exist.load(Ordering::Relaxed) {
-            let line = self.monitor_line(session, args);
+            let line = self.monitor_line(session, args).into();
             for monitor in lock(&monitors.list).iter() {
                 monitor.add_monitor_line(&line);
             }
@@ -70,30 +82,48 @@ impl Client {
             list.push(Arc::clone(self));
         } else {
             list.retain(|other| other.id() != self.id());
-            self.take_monitor_lines();
+            self.discard_monitor_lines();
         }
         monitors.exist.store(!list.is_empty(), Ordering::Relaxed);
     }
 
-    /// Removes and returns the lines that wait to be sent to this client.
-    pub(crate) fn take_monitor_lines(&self) -> Vec<u8> {
+    /// Moves the oldest unsent lines of this client to `output`.
+    pub(crate) fn take_monitor_lines(&self, output: &mut Vec<u8>) {
         let mut unsent = lock(&self.monitor.unsent);
-        self.set_memory(Memory::Monitor, 0);
-        std::mem::take(&mut unsent)
+        while output.len() < OUTPUT_BYTES
+            && let Some(line) = unsent.lines.pop_front()
+        {
+            unsent.bytes -= line.len() + LINE_OVERHEAD_BYTES;
+            output.extend_from_slice(&line);
+        }
+        match unsent.lines.is_empty() {
+            true => *unsent = Unsent::default(),
+            false => self.monitor.line_added.notify_one(),
+        }
+        self.set_memory(Memory::Monitor, unsent.bytes);
     }
 
-    pub(crate) fn add_monitor_line(&self, line: &[u8]) {
+    fn discard_monitor_lines(&self) {
+        let mut unsent = lock(&self.monitor.unsent);
+        *unsent = Unsent::default();
+        self.set_memory(Memory::Monitor, 0);
+    }
+
+    pub(crate) fn add_monitor_line(&self, line: &Arc<[u8]>) {
         if self.is_closing() {
+            // Free the lines now. Until the task ends, the other monitors can fill the budget many times.
+            self.discard_monitor_lines();
             return;
         }
         let mut unsent = lock(&self.monitor.unsent);
-        if unsent.len() >= MAX_UNSENT_BYTES {
+        if unsent.bytes >= MAX_UNSENT_BYTES {
             tracing::warn!(peer = %self.peer, "closed a connection that reads the output of MONITOR too slowly");
             self.clients.close(self.id());
             return;
         }
-        unsent.extend_from_slice(line);
-        self.set_memory(Memory::Monitor, unsent.len());
+        unsent.lines.push_back(Arc::clone(line));
+        unsent.bytes += line.len() + LINE_OVERHEAD_BYTES;
+        self.set_memory(Memory::Monitor, unsent.bytes);
         self.monitor.line_added.notify_one();
     }
 

@@ -7,7 +7,7 @@
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -38,7 +38,7 @@ pub(crate) struct Failures {
 
 impl Failures {
     fn key(&self, address: IpAddr) -> u64 {
-        self.hasher.hash_one(address) % COUNTERS
+        self.hasher.hash_one(network_of(address)) % COUNTERS
     }
 
     fn count(&self, address: IpAddr, now: Instant) -> u32 {
@@ -56,6 +56,15 @@ impl Failures {
     fn delay(&self, address: IpAddr, now: Instant) -> Option<Duration> {
         let doublings = self.count(address, now).checked_sub(FREE_FAILURES)?;
         Some((FIRST_DELAY * 2_u32.saturating_pow(doublings)).min(MAX_DELAY))
+    }
+}
+
+/// Returns the same address for all addresses that one machine can usually choose from: an IPv6 /64 network, or 127.0.0.0/8.
+pub(crate) fn network_of(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(address) => Ipv6Addr::from_bits(address.to_bits() >> 64 << 64).into(),
+        address if address.is_loopback() => Ipv4Addr::LOCALHOST.into(),
+        address => address,
     }
 }
 
@@ -94,8 +103,6 @@ impl Client {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
-
     use super::*;
 
     fn address(number: u32) -> IpAddr {
@@ -122,6 +129,17 @@ mod tests {
         (0..100).for_each(|_| failures.add(address(0), now));
         let delayed = (1..1000).filter_map(|other| failures.delay(address(other), now));
         assert!(delayed.count() < 20, "only addresses with the same hash");
+    }
+
+    #[test]
+    fn addresses_of_one_machine_share_one_counter() {
+        let (mut failures, now) = (Failures::default(), Instant::now());
+        for number in 0..200 {
+            for prefix in ["127.1.1.", "::ffff:127.2.2.", "2001:db8::"] {
+                failures.add(format!("{prefix}{number}").parse().unwrap(), now);
+            }
+        }
+        assert!(failures.counters.len() <= 2);
     }
 
     #[test]
