@@ -374,7 +374,8 @@ fn http_client_that_reads_nothing_fills_only_small_buffers() {
     stream.set_write_timeout(Some(patience)).unwrap();
     let requests = b"GET /livez HTTP/1.1\r\n\r\n".repeat(1000);
     let sent = (0..25).try_for_each(|_| stream.write_all(&requests));
-    assert!(sent.is_err(), "the node takes all requests");
+    let error = sent.expect_err("the node takes all requests");
+    assert_eq!(error.kind(), std::io::ErrorKind::WouldBlock, "{error}");
 }
 
 #[test]

@@ -212,7 +212,9 @@ fn few_clients_without_the_password_run_in_one_round() {
             .for_each(|it| it.write_all(bytes).unwrap());
     };
     send(&requests.as_bytes()[..2048]);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while stats.bytes_in.load(Ordering::Relaxed) < 2048 * CLIENTS as u64 {
+        assert!(Instant::now() < deadline, "the requests are not read");
         std::thread::yield_now();
     }
     let mut client = connect(addr);

@@ -710,7 +710,9 @@ mod tests {
         // The socket cannot take this reply at once, so the server receives the next request while MULTI waits.
         answer(Reply::bulk(vec![b'x'; 32 << 20]));
         client.write_all(b"QUIT\n").await.unwrap();
+        let deadline = std::time::Instant::now() + PATIENCE;
         while stats.bytes_in.load(Ordering::Relaxed) < 17 {
+            assert!(std::time::Instant::now() < deadline, "QUIT is not read");
             tokio::task::yield_now().await;
         }
         let mut replies = Vec::new();
