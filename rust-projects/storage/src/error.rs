@@ -4,6 +4,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use rustix::io::Errno;
+
 use crate::{EngineKind, Owner};
 
 /// The result of a storage operation.
@@ -212,6 +214,28 @@ impl Error {
                 source: Arc::new(source),
             },
         }
+    }
+
+    /// Returns true if stored data is lost: it is corrupt, its file is missing or too short, or the disk cannot read it.
+    /// Returns false for errors that can pass, such as a lack of memory or of file descriptors.
+    pub fn is_damage(&self) -> bool {
+        /// Linux file systems report damage of their own structures with this code.
+        const EUCLEAN: i32 = 117;
+        let Self::Io { op, source, .. } = self else {
+            return matches!(self, Self::Corrupt { .. });
+        };
+        let codes = [
+            Errno::IO.raw_os_error(),
+            Errno::BADMSG.raw_os_error(),
+            EUCLEAN,
+        ];
+        let is_lost = match source.kind() {
+            io::ErrorKind::NotFound | io::ErrorKind::UnexpectedEof => true,
+            _ => source
+                .raw_os_error()
+                .is_some_and(|code| codes.contains(&code)),
+        };
+        is_lost && matches!(*op, "open" | "read")
     }
 
     /// Returns the error for a damaged structure at `offset` of `path`.

@@ -518,6 +518,21 @@ fn check_end_is_protected(fs: &FaultFs, dir: &Path) {
 }
 
 #[test]
+fn cut_after_a_clean_close_is_not_a_torn_tail() {
+    let sound = sample(true);
+    check_end_is_protected(&sound, Path::new(DIR));
+    let path = tail(&sound);
+    for len in 32..sound.read(&path).unwrap().len() as u64 {
+        let fs = sound.fork();
+        fs.truncate(&path, len);
+        assert!(matches!(open(&fs), Err(Error::Corrupt { .. })), "{len}");
+        assert_eq!(repair(&fs).unwrap().dropped().count(), 1, "{len}");
+        assert_eq!(verify(&fs).unwrap().findings, [], "{len}");
+        open(&fs).unwrap();
+    }
+}
+
+#[test]
 fn damage_at_the_end_of_a_checkpoint_is_not_a_torn_tail() {
     let fs = sample(false);
     let backup = Path::new("/backup");

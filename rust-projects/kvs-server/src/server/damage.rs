@@ -5,7 +5,7 @@
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
-use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
+use storage::{Direction, Entries, KeyRange, Keys, Reader, Result, Usage};
 
 /// A reader that shows a damaged key as an empty value without an expiry. Its values must never be sent to a client.
 pub(super) struct DamagedAsEmpty<'a>(pub(super) &'a dyn Reader);
@@ -26,19 +26,10 @@ pub(super) fn ignores_values(args: &[Bytes]) -> bool {
     }
 }
 
-/// Returns whether a read failed because a record is damaged, or lies in a sector that the disk cannot read.
-fn is_damage(error: &Error) -> bool {
-    const EIO: i32 = 5;
-    match error {
-        Error::Io { source, .. } => source.raw_os_error() == Some(EIO),
-        _ => matches!(error, Error::Corrupt { .. }),
-    }
-}
-
 impl Reader for DamagedAsEmpty<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
         match self.0.get(key) {
-            Err(error) if is_damage(&error) && Database::of_value_key(key).is_some() => {
+            Err(error) if error.is_damage() && Database::of_value_key(key).is_some() => {
                 Ok(Some(keyspace::encode(b"", None)))
             }
             result => result,

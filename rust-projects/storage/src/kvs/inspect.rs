@@ -2,8 +2,6 @@
 
 use std::path::{Path, PathBuf};
 
-use rustix::io::Errno;
-
 use super::IDENTITY;
 use super::format::{FrameKind, HEADER_LEN, Header, SegmentKind};
 use super::hint::{self, Hint, HintBuilder, hint_path};
@@ -198,6 +196,19 @@ impl Found {
         }
     }
 
+    fn empty_report(&self) -> SegmentReport {
+        SegmentReport {
+            id: self.id,
+            path: self.path.clone(),
+            kind: self.header().map(|header| header.kind),
+            bytes: self.len,
+            frames: 0,
+            records: 0,
+            footer: false,
+            hint: HintState::Absent,
+        }
+    }
+
     fn finding(&self, kind: FindingKind, offset: u64, bytes: u64, what: &str) -> Finding {
         Finding::new(kind, &self.path, offset, bytes, what)
     }
@@ -237,9 +248,7 @@ pub(super) fn read_readable(files: &dyn FileSystem, path: &Path) -> Result<(Vec<
 fn read_block(file: &dyn File, block: &mut [u8], offset: u64) -> Result<bool> {
     match file.read_exact_at(block, offset) {
         Ok(()) => Ok(true),
-        Err(Error::Io { source, .. })
-            if source.raw_os_error() == Some(Errno::IO.raw_os_error()) =>
-        {
+        Err(error) if error.is_damage() => {
             block.fill(0);
             Ok(false)
         }
@@ -297,16 +306,7 @@ fn inspect_segment(
     is_tail: bool,
     findings: &mut Vec<Finding>,
 ) -> Result<(SegmentReport, Fate)> {
-    let mut report = SegmentReport {
-        id: found.id,
-        path: found.path.clone(),
-        kind: found.header().map(|header| header.kind),
-        bytes: found.len,
-        frames: 0,
-        records: 0,
-        footer: false,
-        hint: HintState::Absent,
-    };
+    let mut report = found.empty_report();
     let header = match &found.header {
         HeaderState::Sound(header) => *header,
         HeaderState::Restored(header, what) => {
@@ -335,7 +335,10 @@ fn inspect_segment(
         .and_then(|hint| Hint::decode(hint, &header, found.len));
     // A segment with a valid hint file cannot be torn: the hint file is written only after all data of the segment is
     // durable.
-    let may_be_torn = is_tail && used.is_none() && unreadable.is_empty();
+    let is_cut = hint
+        .as_ref()
+        .is_some_and(|hint| hint::shows_cut(hint, &header, found.len));
+    let may_be_torn = is_tail && used.is_none() && unreadable.is_empty() && !is_cut;
     let mut fate = judge(
         found,
         header,
@@ -344,8 +347,12 @@ fn inspect_segment(
         (is_tail, may_be_torn),
         findings,
     );
+    if fate == Fate::Keep && is_cut {
+        let what = "the segment is shorter than its hint file records: data at its end is lost";
+        findings.push(found.finding(FindingKind::FooterMissing, found.len, 0, what));
+    }
     // The frames are intact if the unreadable blocks contained only zeros.
-    if fate == Fate::Keep && !unreadable.is_empty() {
+    if fate == Fate::Keep && (is_cut || !unreadable.is_empty()) {
         let until = found.len;
         fate = Fate::Rebuild { header, until };
     }

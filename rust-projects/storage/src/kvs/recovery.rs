@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::format::{HEADER_LEN, Header, SegmentKind};
-use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path};
+use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path, shows_cut};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
 use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
@@ -231,12 +231,16 @@ fn read_hint(
     header: &Header,
     len: u64,
 ) -> Result<Option<Hint>> {
-    let path = hint_path(path);
-    if !files.exists(&path)? {
+    let hint = hint_path(path);
+    if !files.exists(&hint)? {
         return Ok(None);
     }
     // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
-    let (bytes, _) = super::inspect::read_readable(files, &path)?;
+    let (bytes, _) = super::inspect::read_readable(files, &hint)?;
+    if shows_cut(&bytes, header, len) {
+        let what = "the segment is shorter than its hint file records";
+        return Err(Error::corrupt(path, len, what));
+    }
     Ok(Hint::decode(bytes, header, len))
 }
 

@@ -1,6 +1,5 @@
 //! Scrubbing: reads all values slowly from their files and verifies their checksums. This finds damage in values that clients rarely read.
 
-use std::io::ErrorKind;
 use std::ops::Bound;
 use std::time::{Duration, Instant};
 
@@ -64,12 +63,10 @@ impl Scrubber {
     }
 }
 
-/// Turns an error into [`Error::Corrupt`] if a file cannot be read, or does not exist.
+/// Turns an error into [`Error::Corrupt`] if [`Error::is_damage`] is true.
 fn unreadable_as_damage(error: Error, offset: u32) -> Error {
     match &error {
-        Error::Io { op, path, source }
-            if *op == "read" || (*op == "open" && source.kind() == ErrorKind::NotFound) =>
-        {
+        Error::Io { path, source, .. } if error.is_damage() => {
             Error::corrupt(path, offset.into(), format!("cannot read it: {source}"))
         }
         _ => error,
@@ -150,5 +147,20 @@ mod tests {
         engine.put(b"last", b"new").unwrap();
         while scrubber.step(&engine.shared) == STEP_PAUSE {}
         assert!(engine.damage().is_none());
+    }
+
+    #[test]
+    fn passing_error_does_not_count_as_damage() {
+        use rustix::io::Errno;
+        for (op, code, expected) in [
+            ("read", Errno::IO, true),
+            ("open", Errno::NOENT, true),
+            ("read", Errno::NOMEM, false),
+            ("open", Errno::MFILE, false),
+            ("write", Errno::IO, false),
+        ] {
+            let error = unreadable_as_damage(Error::io(op, "file".as_ref(), code.into()), 0);
+            assert_eq!(matches!(error, Error::Corrupt { .. }), expected, "{error}");
+        }
     }
 }

@@ -13,8 +13,8 @@
 //!
 //! # Limits
 //!
-//! A missing segment is detected only if the list of segments is intact. Missing frames at the end of the log are not
-//! detected if the log was cut exactly between two frames.
+//! A missing segment is detected only if the list of segments is intact. Missing frames at the end of the log are
+//! detected only if the segment has a hint file.
 //!
 //! # How it works
 //!
