@@ -751,7 +751,9 @@ mod tests {
         send_snapshot(&mut peers, &inbox);
         // A transfer reports its result before it drops its copy of the handle.
         let handles = Arc::strong_count(inbox.metrics());
+        let began = std::time::Instant::now();
         while Arc::strong_count(inbox.metrics()) > handles - 2 {
+            assert!(began.elapsed() < DEADLINE, "a transfer has not ended");
             tokio::task::yield_now().await;
         }
         let results = std::iter::from_fn(|| incoming.try_next());

@@ -614,7 +614,9 @@ mod tests {
             let start_checkpoint = |_| {
                 started.call_once(|| {
                     scope.spawn(|| engine.checkpoint("/copy".as_ref()).unwrap());
+                    let began = std::time::Instant::now();
                     while shared.checkpointing.try_lock().is_ok() {
+                        assert!(began.elapsed().as_secs() < 60, "no checkpoint began");
                         std::thread::yield_now();
                     }
                 });
