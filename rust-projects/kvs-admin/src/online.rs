@@ -43,7 +43,10 @@ pub(crate) fn save(
     let before = inode();
     bgsave(addr, password.as_ref()).map_err(failure)?;
     if inode() == before {
-        let why = format!("{} is not its data directory; check --addr", dir.display());
+        let why = format!(
+            "{} is not its data directory; check --addr, and delete `bgsave` in the data directory of that server",
+            dir.display()
+        );
         return Err(failure(why));
     }
     Ok((backup, lock))

@@ -1,7 +1,7 @@
 //! Executes a command and prints the result.
 
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -83,7 +83,7 @@ fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
 fn repair(dir: &Path, plan: bool, json: bool) -> Result<ExitCode, Failure> {
     refuse_node_state(dir)?;
     if !plan {
-        require_owner(&dir.join("KEYPROOF"))?;
+        require_owner_of_data(dir)?;
     }
     let files: Arc<dyn FileSystem> = Arc::new(RealFs);
     let mut line = Line::new("repair: checking");
@@ -127,7 +127,7 @@ fn stats(dir: &Path, json: bool) -> Result<(), Failure> {
 /// Opens the engine in an existing data directory.
 pub(crate) fn open(dir: &Path) -> Result<LogEngine, Failure> {
     require_data(dir)?;
-    require_owner(&dir.join("KEYPROOF"))?;
+    require_owner_of_data(dir)?;
     LogEngine::open(dir, options()).map_err(Failure::of(dir))
 }
 
@@ -139,14 +139,25 @@ fn options() -> Options {
     }
 }
 
+/// Returns the file KEYPROOF of `dir`, or a segment if that file is missing.
+fn data_file(dir: &Path) -> Result<Option<PathBuf>, Failure> {
+    let identity = dir.join("KEYPROOF");
+    if RealFs.exists(&identity)? {
+        return Ok(Some(identity));
+    }
+    let is_segment = |path: &PathBuf| path.extension().is_some_and(|e| e == "segment");
+    Ok(RealFs.list(dir)?.into_iter().find(is_segment))
+}
+
+fn require_owner_of_data(dir: &Path) -> Result<(), Failure> {
+    data_file(dir)?.map_or(Ok(()), |file| require_owner(&file))
+}
+
 /// Refuses a directory without data: opening it would create a new, empty store.
 pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
-    let is_segment = |path: &std::path::PathBuf| path.extension().is_some_and(|e| e == "segment");
-    let has_data =
-        RealFs.exists(&dir.join("KEYPROOF"))? || RealFs.list(dir)?.iter().any(is_segment);
-    match has_data {
-        true => Ok(()),
-        false => Err(Failure::Io {
+    match data_file(dir)? {
+        Some(_) => Ok(()),
+        None => Err(Failure::Io {
             op: "find a data directory in",
             path: dir.to_owned(),
             source: std::io::Error::new(

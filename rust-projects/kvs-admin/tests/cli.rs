@@ -541,7 +541,7 @@ fn exit_code_is_kept_if_stderr_is_unwritable() {
 fn directory_of_another_user_is_not_changed() {
     let data = data();
     let identity = Path::new(&data.dir).join("KEYPROOF");
-    if std::os::unix::fs::chown(identity, Some(12345), None).is_err() {
+    if std::os::unix::fs::chown(&identity, Some(12345), None).is_err() {
         return skip("only root can change the owner of a file");
     }
     for command in ["stats", "dump", "repair"] {
@@ -550,4 +550,8 @@ fn directory_of_another_user_is_not_changed() {
         assert!(stderr(&output).contains("sudo -u '#12345'"), "{output:?}");
     }
     assert_code(&run(&["verify", &data.dir]), 0);
+    fs::remove_file(&identity).unwrap();
+    let segment = identity.with_file_name("0000000001.segment");
+    std::os::unix::fs::chown(segment, Some(12345), None).unwrap();
+    assert!(stderr(&run(&["repair", &data.dir])).contains("sudo -u '#12345'"));
 }
