@@ -145,7 +145,16 @@ impl<S: Read + Write> Client<S> {
     ///
     /// Any error ends the connection.
     pub fn receive(&mut self) -> Result<Reply, ClientError> {
-        self.flush()?;
+        self.check()?;
+        match stream::write_out(&mut self.stream, &mut self.output) {
+            // A server closes the connection if a request is too large. Its replies, which give the reason, can still be read.
+            Err(error)
+                if matches!(
+                    error.kind(),
+                    ErrorKind::BrokenPipe | ErrorKind::ConnectionReset
+                ) => {}
+            written => self.or_broken(written.map_err(ClientError::from))?,
+        }
         let received = self.read_reply();
         let reply = self.or_broken(received)?;
         if !matches!(reply, Reply::Push(_)) {

@@ -83,6 +83,17 @@ fn import_says_which_line_cannot_be_stored() {
 }
 
 #[test]
+fn import_names_the_line_with_a_value_that_is_too_large() {
+    let (server, dir) = Server::in_memory(&["--max-value-bytes=1000"]);
+    let file = dir.path().join("pairs.jsonl");
+    let large = format!(r#"{{"key":"b","value":"{}"}}"#, "x".repeat(32 << 20));
+    fs::write(&file, line("a") + &large).unwrap();
+    let message = stderr(&client(&server, &["import", file.to_str().unwrap()]));
+    assert!(message.contains("line 2: the server answered"), "{message}");
+    assert!(message.contains("1 pair was stored"), "{message}");
+}
+
+#[test]
 fn import_from_standard_input_stops_at_the_invalid_line() {
     let (server, _dir) = Server::in_memory(&[]);
     let mut import = Command::new(CLIENT)
