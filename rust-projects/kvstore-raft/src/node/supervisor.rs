@@ -33,6 +33,8 @@ const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two requests for a snapshot, and between two checks of the engine for damage.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Maximum time for which the transfer of a snapshot delays a stop.
+const STOP_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// Maximum time between two repairs while the engine reports damage.
 const MAX_REPAIR_INTERVAL: Duration = Duration::from_secs(3600);
 
@@ -131,13 +133,12 @@ impl Supervisor {
             && !peers.is_empty()
         {
             for (peer, client) in peers {
-                if self.incoming.is_stop_requested() {
-                    return Ok(false);
-                }
                 self.incoming.drop_during_repair();
                 let fetch = snapshots::fetch(client.clone(), request.clone(), self.states.clone());
-                let status = match Handle::current().block_on(fetch) {
-                    Ok(snapshot) => {
+                let status = match Handle::current().block_on(unless_stopped(&self.incoming, fetch))
+                {
+                    None => return Ok(false),
+                    Some(Ok(snapshot)) => {
                         snapshot.replace_state()?;
                         tracing::warn!(
                             peer,
@@ -145,7 +146,7 @@ impl Supervisor {
                         );
                         return Ok(true);
                     }
-                    Err(status) => status,
+                    Some(Err(status)) => status,
                 };
                 tracing::warn!(
                     peer,
@@ -202,6 +203,17 @@ impl Supervisor {
     }
 }
 
+/// Returns the result of `work`; `None` if the node is asked to stop first.
+async fn unless_stopped<T>(incoming: &RequestReceiver, work: impl Future<Output = T>) -> Option<T> {
+    let mut work = std::pin::pin!(work);
+    while !incoming.is_stop_requested() {
+        if let Ok(result) = tokio::time::timeout(STOP_CHECK_INTERVAL, &mut work).await {
+            return Some(result);
+        }
+    }
+    None
+}
+
 /// Tells the node's thread about damage that background work, a script or a TiKV request has found. Never completes.
 pub(crate) async fn report_damage(states: StateDirs, inbox: NodeHandle) {
     let mut backoff = Backoff::default();
@@ -245,5 +257,15 @@ mod tests {
         let undamaged: Duration = (0..3600).map(|_| backoff.pause(false)).sum();
         assert_eq!(undamaged, MAX_REPAIR_INTERVAL);
         assert_eq!(backoff.pause(true), REPAIR_TIMEOUT);
+    }
+
+    #[tokio::test]
+    async fn stop_ends_a_transfer_that_has_begun() {
+        let (inbox, incoming) = NodeHandle::new();
+        let transfer = async {
+            inbox.stop();
+            tokio::time::sleep(test_support::DEADLINE).await;
+        };
+        assert_eq!(unless_stopped(&incoming, transfer).await, None);
     }
 }
