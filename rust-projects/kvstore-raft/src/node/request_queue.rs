@@ -480,6 +480,12 @@ impl NodeHandle {
         self.answer(None, NodeRequest::Lead).await
     }
 
+    /// Sends an empty read, which the metrics do not count. It has replies once this node has applied all acknowledged writes.
+    pub(crate) async fn catch_up(&self) -> Answer {
+        let read = |asker| NodeRequest::Execute(Consistency::Read, Vec::new(), asker);
+        self.answer(None, read).await
+    }
+
     /// Applies changes that were computed from the applied state of this node.
     pub(crate) async fn decided(&self, changes: Changes) -> Answer {
         let decided = |asker| NodeRequest::Decided(changes, asker);

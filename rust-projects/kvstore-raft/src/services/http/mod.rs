@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! `/metrics` responds even if the node's thread is stuck; the metric `kvs_up` is then 0. The clients of one port cause at most one waiting
-//! request to the node's thread. Simultaneous requests share one result, so a flood of them does not delay heartbeats.
+//! request for a report. Simultaneous requests share one result, so a flood of them does not delay heartbeats.
 //!
 //! # Limits
 //!
@@ -28,6 +28,8 @@ use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use bytes::Bytes;
+use raft::Role;
+use replica::Answer;
 use resp_server::prometheus;
 use tokio::sync::oneshot::error::TryRecvError;
 use tokio::sync::{Mutex, oneshot};
@@ -112,10 +114,18 @@ impl Watched {
             return pages.clone();
         }
         let report = self.report().await;
-        let pages = Pages {
+        let mut pages = Pages {
             metrics: page::render(&self.inbox, report.as_ref()).into(),
             health: health(report.as_ref(), self.max_silence),
         };
+        // Heartbeats do not tell a follower how far it is behind. The leader is not asked, so one node stays healthy under any load.
+        let follows = report.is_some_and(|report| report.status.role != Role::Leader);
+        if follows && pages.health.is_ok() {
+            let read = tokio::time::timeout(self.patience, self.inbox.catch_up()).await;
+            if !matches!(read, Ok(Answer::Replies(_))) {
+                pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
+            }
+        }
         *latest = Some((Instant::now(), pages.clone()));
         pages
     }
@@ -147,7 +157,7 @@ impl Watched {
 #[cfg(test)]
 mod tests {
     use percolator::Timestamp;
-    use raft::{Configuration, LogId, Role};
+    use raft::{Configuration, LogId};
 
     use super::*;
     use crate::node::request_queue::Status;
@@ -226,8 +236,8 @@ mod tests {
         assert_eq!(found.unwrap().status.leader, Some(2));
     }
 
-    #[tokio::test]
-    async fn simultaneous_requests_share_one_report() {
+    /// Requests both pages at once from a node with `role` that sends one report and answers no reads. Returns the health.
+    async fn health_without_reads(role: Role) -> (StatusCode, String) {
         let (inbox, incoming) = NodeHandle::new();
         assert!(incoming.next(Duration::ZERO).is_none());
         let watched = Arc::new(Watched {
@@ -241,12 +251,24 @@ mod tests {
             let Some(NodeRequest::Report(asked)) = incoming.try_next() else {
                 panic!("expected a request for a report");
             };
-            assert!(asked.send(report(Some(2), 0)).is_ok());
+            let mut report = report(Some(2), 0);
+            report.status.role = role;
+            assert!(asked.send(report).is_ok());
         };
         let state = || State(Arc::clone(&watched));
-        let (_, (status, why), ()) =
-            tokio::join!(show_metrics(state()), show_health(state()), answer_once);
+        tokio::join!(show_metrics(state()), show_health(state()), answer_once).1
+    }
+
+    #[tokio::test]
+    async fn simultaneous_requests_share_one_report() {
+        let (status, why) = health_without_reads(Role::Leader).await;
         assert_eq!(status, StatusCode::OK, "{why}");
+    }
+
+    #[tokio::test]
+    async fn follower_that_cannot_answer_reads_is_unhealthy() {
+        let (_, why) = health_without_reads(Role::Follower).await;
+        assert!(why.contains("behind the leader"), "{why}");
     }
 
     #[tokio::test]
