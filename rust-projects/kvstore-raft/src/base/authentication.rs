@@ -12,6 +12,7 @@
 //! ```
 //!
 //! The session secret is the channel binding of RFC 9266. Nodes without certificates use TLS too, but do not check certificates.
+//! The client also offers a hash of the token as an application protocol. The server then performs the handshake before those of strangers.
 //!
 //! # What it guarantees
 //!
@@ -20,7 +21,7 @@
 //!
 //! # Limits
 //!
-//! A program on a node's port can test guesses of the token against the proof that it receives, so the token must be long and random. A delay
+//! A program on a node's port or in the network can test guesses of the token against that hash, so the token must be long and random. A delay
 //! after a wrong token would not help. Nodes of release 0.1 know no proofs: see [`Authenticator::allow_old_nodes`].
 
 use std::error::Error;
@@ -192,9 +193,12 @@ impl Authenticator {
     ) -> io::Result<Box<dyn Stream>> {
         let socket = connect_tcp(addrs).await?;
         let has_certificates = self.credentials.are_there();
-        match self
-            .credentials
-            .connector()
+        // A node of release 0.1 chooses the second protocol.
+        let mut protocols = vec![MEMBER_PROTOCOL.to_vec(), b"h2".to_vec()];
+        protocols.extend(tokens.iter().map(priority_tag));
+        let connector = self.credentials.connector();
+        match connector
+            .with_alpn(protocols)
             .connect(host.clone(), socket)
             .await
         {
@@ -207,6 +211,12 @@ impl Authenticator {
             Err(_) if self.allows_old_nodes() => Ok(self.without_proofs(connect_tcp(addrs).await?)),
             _ => Err(ProofError::Unsupported.into()),
         }
+    }
+
+    /// Returns true if the first bytes of a TLS handshake contain the [`priority_tag`] of a token.
+    pub(super) fn has_priority(&self, hello: &[u8]) -> bool {
+        let mut tags = self.tokens.get().into_iter().flatten().map(priority_tag);
+        tags.any(|tag| hello.windows(tag.len()).any(|bytes| bytes == tag))
     }
 
     /// Exchanges the proofs as the server. Returns false if the client's token is wrong.
@@ -289,6 +299,11 @@ impl Session {
             .iter()
             .find(|token| hmac::verify(&key(token), &message, proof).is_ok())
     }
+}
+
+/// Returns the bytes with which a client asks to be served before strangers. They are sent unencrypted, so they grant no access.
+fn priority_tag(token: &Token) -> Vec<u8> {
+    hmac::sign(&key(token), b"priority").as_ref()[..8].to_vec()
 }
 
 fn key(token: &Token) -> hmac::Key {

@@ -29,6 +29,8 @@ const PENDING_TIMEOUT: Duration = Duration::from_secs(10);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(120);
 /// Size of each socket buffer of a connection that can only request HTTP pages such as `/metrics`. Linux doubles the value.
 const SMALL_BUFFER_BYTES: usize = 32 << 10;
+/// Maximum length of the first TLS message of a member.
+const PEEK_BYTES: usize = 1024;
 
 /// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -313,15 +315,17 @@ pub(super) struct Socket {
 }
 
 impl Socket {
-    /// Waits for the first byte, and returns it without consuming it; `None` if the connection ends first.
-    pub(super) async fn peek(&self) -> Option<u8> {
-        let mut first = [0];
+    /// Waits for the first bytes, and returns them without consuming them; `None` if the connection ends first.
+    pub(super) async fn peek(&self) -> Option<Vec<u8>> {
+        let mut first = vec![0; PEEK_BYTES];
         let bytes = std::future::poll_fn(|context| {
             self.connection.poll(context, |stream, context| {
                 stream.poll_peek(context, &mut ReadBuf::new(&mut first))
             })
         });
-        (bytes.await.ok()? > 0).then_some(first[0])
+        let len = bytes.await.ok()?;
+        first.truncate(len);
+        (len > 0).then_some(first)
     }
 }
 

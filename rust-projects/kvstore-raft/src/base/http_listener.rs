@@ -54,6 +54,13 @@ const SHARED_STREAMS: usize = 16 << 10;
 /// Number of simultaneous requests that a TiKV client may have even if all shared requests are in use.
 const MIN_STREAMS: u32 = 16;
 
+/// The queues for TLS handshakes. Members have their own, so that a flood of handshakes cannot keep them out.
+#[derive(Clone, Default)]
+struct Queues {
+    members: Turns,
+    strangers: Turns,
+}
+
 /// The services of a listener, and the rules for access to them.
 pub(crate) struct Gate {
     pub(crate) routes: axum::Router,
@@ -77,7 +84,7 @@ impl Gate {
         let table = Table::new(self.max_connections);
         let gate = Arc::new(self);
         let shared_streams = Arc::new(Semaphore::new(SHARED_STREAMS));
-        let turns = Turns::default();
+        let turns = Queues::default();
         let mut connections = JoinSet::new();
         let mut checks = time::interval(Duration::from_secs(1));
         loop {
@@ -96,7 +103,7 @@ impl Gate {
         self: Arc<Self>,
         socket: Socket,
         shared_streams: Arc<Semaphore>,
-        turns: Turns,
+        turns: Queues,
     ) {
         let connection = Arc::clone(&socket.connection);
         let Some(stream) = self.handshake(socket, &connection, turns).await else {
@@ -155,13 +162,25 @@ impl Gate {
         &self,
         socket: Socket,
         connection: &Connection,
-        turns: Turns,
+        turns: Queues,
     ) -> Option<Box<dyn Stream>> {
         let credentials = &self.authenticator.credentials;
-        if socket.peek().await? != TLS_HANDSHAKE && !credentials.are_there() {
+        let hello = socket.peek().await?;
+        if hello[0] != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        let stream = handshake::handshake(credentials.acceptor(), socket, turns).await;
+        // Handshakes of strangers must not slow down the task that accepts connections, because members wait for it too.
+        let (turns, runtime) = match self.authenticator.has_priority(&hello) {
+            true => (turns.members, Handle::current()),
+            false => (turns.strangers, self.client_runtime.clone()),
+        };
+        // Dropping the set aborts the task.
+        let mut task = JoinSet::new();
+        task.spawn_on(
+            handshake::handshake(credentials.acceptor(), socket, turns),
+            &runtime,
+        );
+        let stream = task.join_next().await?.ok()?;
         let mut stream = stream
             .inspect_err(|error| handshake::refused(connection.from, error, &self.lines))
             .ok()?;
@@ -326,6 +345,41 @@ mod tests {
             .write_all(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n")
             .unwrap();
         assert_eq!(result.recv_timeout(2 * test_support::DEADLINE), Ok(Ok(())));
+    }
+
+    #[test]
+    fn member_does_not_wait_for_the_handshakes_of_strangers() {
+        use proto::admin::{StatusRequest, admin_client::AdminClient};
+        let runtime = || Builder::new_current_thread().enable_all().build().unwrap();
+        // No thread runs the second runtime, as if it were busy with handshakes.
+        let (node, busy) = (runtime(), runtime());
+        let authenticator = Authenticator::default();
+        authenticator.set_token(crate::base::token::Token::of(1), None);
+        let gate = Gate {
+            routes: axum::Router::new(),
+            authenticator: authenticator.clone(),
+            blocks_tikv: false,
+            has_only_pages: false,
+            max_connections: 8,
+            max_memory_bytes: 1 << 20,
+            client_runtime: busy.handle().clone(),
+            metrics: Arc::default(),
+            lines: LogRateLimiter::default(),
+        };
+        node.block_on(async {
+            let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+            let address = listener.local_addr().unwrap().to_string();
+            tokio::spawn(gate.serve(listener));
+            // The server refuses this handshake as soon as it works on it.
+            let mut stranger = std::net::TcpStream::connect(&address).unwrap();
+            stranger.write_all(&[TLS_HANDSHAKE; 100]).unwrap();
+            let mut member = AdminClient::new(authenticator.channel(&address).unwrap());
+            let reply = member.status(StatusRequest {}).await.unwrap_err();
+            assert_eq!(reply.code(), tonic::Code::Unimplemented, "{reply}");
+            stranger.set_nonblocking(true).unwrap();
+            let waits = stranger.peek(&mut [0]).unwrap_err();
+            assert_eq!(waits.kind(), std::io::ErrorKind::WouldBlock);
+        });
     }
 
     #[test]

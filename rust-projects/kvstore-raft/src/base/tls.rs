@@ -294,8 +294,6 @@ pub(super) fn client_builder() -> ConfigBuilder<ClientConfig, WantsVerifier> {
 }
 
 pub(super) fn member_connector(mut config: ClientConfig) -> TlsConnector {
-    // A node of release 0.1 chooses the second protocol.
-    config.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), b"h2".to_vec()];
     config.resumption = rustls::client::Resumption::disabled();
     Arc::new(config).into()
 }
