@@ -222,7 +222,7 @@ impl Scan {
             while let Some(at) = self.advance(&leaf) {
                 let version = leaf.visible_at(at, seq).filter(Version::is_put);
                 if let Some(version) = version {
-                    let key = Bytes::copy_from_slice(leaf.key(at));
+                    let key = leaf.key(at);
                     self.leaf = Some(leaf);
                     return Some(Step { key, version });
                 }
@@ -364,6 +364,17 @@ mod tests {
             assert_eq!(keys, 2);
             assert!(scan.next.is_none() && leaves.len() <= 2, "{leaves:?}");
         }
+    }
+
+    #[test]
+    fn scans_do_not_copy_long_keys() {
+        let engine = open();
+        engine.put(&[b'k'; 60_000], b"value").unwrap();
+        let [one, other] = [Direction::Forward, Direction::Reverse].map(|direction| {
+            let mut keys = engine.scan_keys(&KeyRange::all(), direction);
+            keys.next().unwrap().unwrap()
+        });
+        assert_eq!(one.as_ptr(), other.as_ptr());
     }
 
     #[test]

@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::leaf::{At, Leaf};
 use super::version::Version;
 use crate::{KeyRange, Seq};
@@ -11,8 +13,6 @@ use crate::{KeyRange, Seq};
 pub(crate) struct LeafView {
     leaf: Arc<Leaf>,
     records: Vec<At>,
-    keys: Vec<u8>,
-    ends: Vec<usize>,
 }
 
 impl LeafView {
@@ -22,27 +22,15 @@ impl LeafView {
             true => Vec::new(),
             false => leaf.records_within(range),
         };
-        let mut keys = Vec::new();
-        let mut ends = Vec::with_capacity(records.len());
-        for &record in &records {
-            leaf.copy_key(record, &mut keys);
-            ends.push(keys.len());
-        }
-        Self {
-            leaf,
-            records,
-            keys,
-            ends,
-        }
+        Self { leaf, records }
     }
 
     pub(crate) fn len(&self) -> usize {
         self.records.len()
     }
 
-    pub(crate) fn key(&self, at: usize) -> &[u8] {
-        let start = at.checked_sub(1).map_or(0, |before| self.ends[before]);
-        &self.keys[start..self.ends[at]]
+    pub(crate) fn key(&self, at: usize) -> Bytes {
+        self.leaf.key(self.records[at])
     }
 
     /// Returns the version that a reader at `seq` sees, for the key with index `at`.
@@ -52,15 +40,7 @@ impl LeafView {
 
     /// Returns the index of the first key that is not less than `key`.
     pub(crate) fn lower_bound(&self, key: &[u8]) -> usize {
-        let (mut low, mut high) = (0, self.len());
-        while low < high {
-            let middle = low.midpoint(high);
-            if self.key(middle) < key {
-                low = middle + 1;
-            } else {
-                high = middle;
-            }
-        }
-        low
+        self.records
+            .partition_point(|&record| self.leaf.compare_key(record, key).is_lt())
     }
 }

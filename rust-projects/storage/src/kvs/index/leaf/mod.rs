@@ -282,22 +282,20 @@ impl Leaf {
         keys.as_ref().expect("a long key was stored")[at].clone()
     }
 
-    /// Appends the key of `record` to `out`.
-    pub(super) fn copy_key(&self, record: At, out: &mut Vec<u8>) {
+    /// Returns the key of `record`. A long key is shared, not copied.
+    pub(super) fn key(&self, record: At) -> Bytes {
         let Links {
             key_at, key_len, ..
         } = self.links(record);
         if key_len == LONG {
-            return out.extend_from_slice(&self.long_key(key_at));
+            return self.long_key(key_at);
         }
-        let mut left = key_len as usize;
-        let mut at = key_at;
-        while left > 0 {
-            let len = left.min(8);
-            out.extend_from_slice(&self.word(at).to_be_bytes()[..len]);
-            left -= len;
-            at += 1;
+        let mut buffer = [0; INLINE_KEY];
+        let words = &mut buffer.as_chunks_mut().0[..stored_key_words(key_len)];
+        for (word, at) in words.iter_mut().zip(key_at..) {
+            *word = self.word(at).to_be_bytes();
         }
+        Bytes::copy_from_slice(&buffer[..key_len as usize])
     }
 
     pub(super) fn version(&self, record: At) -> Version {

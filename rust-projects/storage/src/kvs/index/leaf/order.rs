@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use super::{At, LEAF_MAX, Leaf};
+use super::{At, LEAF_MAX, LONG, Leaf};
 use crate::KeyRange;
 
 /// The hash table cells of a leaf, sorted by key.
@@ -20,6 +20,8 @@ pub(super) struct Ordered {
 
 /// If at least this number of keys were added since the last sort, a scan sorts all keys again.
 const FRESH: usize = 16;
+/// If a key of more than this many bytes was added, a scan also sorts all keys again, so that later scans need not compare it.
+const MAX_FRESH_KEY_BYTES: usize = 1024;
 
 impl Leaf {
     /// Returns the newest records of the keys in `range`, in order, without removed keys.
@@ -29,7 +31,7 @@ impl Leaf {
         let kept = self.order.load();
         // Another reader may have stored a newer order, which includes more keys.
         let known = kept.as_ref().map_or(0, |order| order.count.min(count));
-        if count - known >= FRESH as u32 {
+        if count - known >= FRESH as u32 || (known..count).any(|nth| self.is_slow_to_compare(nth)) {
             return self.part_of(&self.put_in_order(count).cells, range);
         }
         let mut records = kept
@@ -43,6 +45,13 @@ impl Leaf {
             }
         }
         records
+    }
+
+    /// Returns true if the `nth` key that was added to the leaf is longer than [`MAX_FRESH_KEY_BYTES`].
+    fn is_slow_to_compare(&self, nth: u32) -> bool {
+        self.newest_in(self.came(nth)).is_some_and(|record| {
+            self.links(record).key_len == LONG && self.key(record).len() > MAX_FRESH_KEY_BYTES
+        })
     }
 
     /// Returns the hash table cell of the `nth` key that was added to the leaf. 0 is the key that was added first.
@@ -102,5 +111,24 @@ impl Leaf {
             Bound::Excluded(end) => self.compare_key(record, end).is_lt(),
             Bound::Unbounded => true,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::super::Version;
+    use super::super::LeafBuilder;
+    use super::*;
+
+    #[test]
+    fn first_scan_stores_the_order_of_very_long_keys() {
+        let mut builder = LeafBuilder::new(2, 10, 0);
+        for byte in [2, 1] {
+            builder.push(&[byte; 2000], Version::put(1, 1, 0, 0), 0);
+        }
+        let leaf = builder.finish();
+        let records = leaf.records_within(&KeyRange::all());
+        assert_eq!(leaf.key(records[0])[0], 1);
+        assert!(leaf.order.load().is_some());
     }
 }

@@ -3,6 +3,8 @@
 use std::cmp::Ordering as Order;
 use std::sync::atomic::Ordering;
 
+use bytes::Bytes;
+
 use super::super::version::Positions;
 use super::{At, LEAF_MAX, LONG, Leaf, LeafBuilder, RECORD, ROOM, stored_key_words, words_of};
 
@@ -61,11 +63,11 @@ impl Leaf {
 
     pub(super) fn compare_keys(&self, one: At, other: At) -> Order {
         let [a, b] = [one, other].map(|record| self.links(record));
-        if a.key_len == LONG || b.key_len == LONG {
-            let [mut a, mut b] = [Vec::new(), Vec::new()];
-            self.copy_key(one, &mut a);
-            self.copy_key(other, &mut b);
-            return a.cmp(&b);
+        if b.key_len == LONG {
+            return self.compare_key(one, &self.long_key(b.key_at));
+        }
+        if a.key_len == LONG {
+            return self.compare_keys(other, one).reverse();
         }
         let words = a.key_len.min(b.key_len).div_ceil(8) as u32;
         (0..words)
@@ -75,7 +77,7 @@ impl Leaf {
     }
 
     /// Compares the key of `record` with `key`.
-    pub(super) fn compare_key(&self, record: At, key: &[u8]) -> Order {
+    pub(in crate::kvs::index) fn compare_key(&self, record: At, key: &[u8]) -> Order {
         let links = self.links(record);
         if links.key_len == LONG {
             return self.long_key(links.key_at)[..].cmp(key);
@@ -109,10 +111,8 @@ impl Listed<'_> {
         self.records[..self.len].iter().map(|&(record, _)| record)
     }
 
-    pub(in crate::kvs::index) fn key(&self, at: usize) -> Vec<u8> {
-        let mut key = Vec::new();
-        self.leaf.copy_key(self.records[at].0, &mut key);
-        key
+    pub(in crate::kvs::index) fn key(&self, at: usize) -> Bytes {
+        self.leaf.key(self.records[at].0)
     }
 
     /// Returns whether any key has older versions besides its newest one.
