@@ -106,7 +106,7 @@ impl Scripts for Interpreter {
         let name = args[0].to_ascii_uppercase();
         let result = match &name[..] {
             b"SCRIPT" => self.script(&args[1], &args[2..], context, batch),
-            _ => self.eval(&name, &args[1..], context, batch),
+            _ => self.timed(|deadline| self.eval(&name, &args[1..], context, batch, deadline)),
         };
         match result {
             Ok(reply) => Ok(reply),
@@ -139,6 +139,7 @@ impl Interpreter {
         args: &[Bytes],
         context: &Context<'_>,
         batch: &mut Batch,
+        deadline: Duration,
     ) -> Result<Reply> {
         let (keys, values) = split_keys(&args[1], &args[2..])?;
         let is_cached = name.starts_with(b"EVALSHA");
@@ -152,8 +153,9 @@ impl Interpreter {
         let calls = Calls::new(context, script.is_read_only || name.ends_with(b"_RO"));
         self.runs.update(|runs| runs + 1);
         let seed = context.now.steady_ms.rotate_left(20) ^ self.runs.get();
-        let (reply, changes) =
-            self.in_sandbox(|sandbox| sandbox.run(&script, [keys, values], seed, calls))?;
+        let (reply, changes) = self.in_sandbox(deadline, |sandbox| {
+            sandbox.run(&script, [keys, values], seed, calls)
+        })?;
         if !is_cached {
             cache::add(context.reader, &script, Source::Eval, batch)?;
         }
@@ -171,12 +173,12 @@ impl Interpreter {
     ) -> Result<Reply> {
         let is_mode = |arg: &Bytes| matches!(&arg.to_ascii_uppercase()[..], b"SYNC" | b"ASYNC");
         match (&subcommand.to_ascii_uppercase()[..], args) {
-            (b"LOAD", [text]) => {
+            (b"LOAD", [text]) => self.timed(|deadline| {
                 let script = Script::parse(text.clone())?;
-                self.in_sandbox(|sandbox| sandbox.compile(&script).map(drop))?;
+                self.in_sandbox(deadline, |sandbox| sandbox.compile(&script).map(drop))?;
                 cache::add(context.reader, &script, Source::Load, batch)?;
                 Ok(Reply::bulk(script.sha))
-            }
+            }),
             (b"EXISTS", _) => {
                 let replies = args.iter().map(|sha| {
                     let exists = cache::contains(context.reader, sha)?;
@@ -195,20 +197,31 @@ impl Interpreter {
         }
     }
 
-    /// Calls `work` with the time that is left for the current request.
-    fn in_sandbox<T>(&self, work: impl FnOnce(&Sandbox) -> Result<T>) -> Result<T> {
+    /// Calls `work` with the deadline for the scripts of the current request, unless their time is over. All of `work` counts towards the limit:
+    /// reading a script and creating a Lua state can take much longer than running the script.
+    fn timed(&self, work: impl FnOnce(Duration) -> Result<Reply>) -> Result<Reply> {
         let left = MAX_TIME.checked_sub(self.used.get()).ok_or(Limit::Time)?;
+        let start = (self.clock)();
+        let result = work(start + left);
+        let time = (self.clock)().saturating_sub(start);
+        self.used.update(|used| used + time);
+        result
+    }
+
+    /// Calls `work` with a Lua state that stops scripts at `deadline`.
+    fn in_sandbox<T>(
+        &self,
+        deadline: Duration,
+        work: impl FnOnce(&Sandbox) -> Result<T>,
+    ) -> Result<T> {
         let sandbox = match self.sandbox.take() {
             Some(sandbox) => sandbox,
             None => Sandbox::new(self.clock)?,
         };
-        let start = (self.clock)();
-        sandbox.guard.set_deadline(start + left);
+        sandbox.guard.set_deadline(deadline);
         let result = work(&sandbox);
         let exceeded = sandbox.guard.exceeded();
         self.sandbox.set(Some(sandbox).filter(Sandbox::is_reusable));
-        let time = (self.clock)().saturating_sub(start);
-        self.used.update(|used| used + time);
         match (result, exceeded) {
             (Err(Failure::Data(error)), _) => Err(Failure::Data(error)),
             (_, Some(limit)) => Err(limit.into()),

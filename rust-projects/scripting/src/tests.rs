@@ -153,6 +153,13 @@ fn scripts_of_one_request_share_the_time_limit() {
 }
 
 #[test]
+fn time_before_a_script_runs_counts_towards_the_limit() {
+    let store = Store::new(fast_clock);
+    let mut replies = (0..2000).map(|_| store.send(&["EVAL", "#!lua flags=unknown\n", "0"]));
+    assert!(replies.any(|reply| reply.contains("took more than")));
+}
+
+#[test]
 fn script_cannot_evade_the_memory_limits() {
     let store = Store::new(stopped_clock);
     for (code, limit) in [
