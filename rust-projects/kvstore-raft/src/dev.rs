@@ -107,7 +107,7 @@ impl Dev {
         let (nodes, _reserved_ports) = self.reserve_ports()?;
         let temporary = self.ephemeral.then(TemporaryDir::new).transpose()?;
         let dir = temporary.as_ref().map_or(&self.data_dir, |dir| &dir.path);
-        RealFs.create_dir_all(dir)?;
+        RealFs.create_own_dir(dir)?;
         let _lock = RealFs.lock_dir(dir)?;
         let first_dir = node_dir(dir, 1);
         if let Ok(Some(first)) = Identity::read(&first_dir)

@@ -25,6 +25,9 @@ pub(crate) fn open(
     dir: &Path,
     policy: SyncPolicy,
 ) -> Result<OpenEngine> {
+    if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
+        RealFs.create_own_dir(dir)?;
+    }
     let engine = Identity::choose(&RealFs, dir, engine)?;
     let opened = open_engine(engine, dir, policy)?;
     if engine != EngineKind::Memory {

@@ -222,3 +222,31 @@ fn server_refuses_the_directories_of_a_node() {
         assert!(stderr(&output).contains("kvs-node"), "{output:?}");
     }
 }
+
+#[test]
+fn data_directory_that_another_user_has_prepared_is_refused() {
+    let root = tempfile::tempdir().unwrap();
+    let path = |name| root.path().join(name);
+    for name in ["foreign", "shared", "own"] {
+        std::fs::create_dir(path(name)).unwrap();
+    }
+    std::fs::set_permissions(path("shared"), std::fs::Permissions::from_mode(0o1777)).unwrap();
+    std::fs::write(path("shared/KEYPROOF"), "").unwrap();
+    std::os::unix::fs::symlink(path("own"), path("link")).unwrap();
+    for name in ["foreign", "shared/KEYPROOF", "link"] {
+        if std::os::unix::fs::lchown(path(name), Some(12345), None).is_err() {
+            return test_support::skip("only root can change the owner of a file");
+        }
+    }
+    for name in ["foreign", "shared", "link/"] {
+        // The server refuses the last two options only after it has opened the directory.
+        let output = server(&[
+            "--addr=127.0.0.1:0",
+            &format!("--data-dir={}", path(name).display()),
+            "--engine=fjall",
+            "--max-memory=10mb",
+        ]);
+        let message = stderr(&output);
+        assert!(message.contains("belongs to user 12345"), "{message}");
+    }
+}

@@ -17,7 +17,7 @@ const MISUSE: u8 = 2;
 
 const DEV_HELP: &str = "\
 Examples:
-  kvs-node dev --nodes 5 --data-dir /tmp/cluster
+  kvs-node dev --nodes 5 --data-dir cluster
   kvs-node dev --port 0 --ephemeral --json
   kvs-node dev --metrics-port 9400        then: curl 127.0.0.1:9400/metrics";
 
@@ -36,7 +36,7 @@ Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line, 3 disk or data f
 #[derive(Parser)]
 #[command(
     name = "kvs-node",
-    after_help = "Examples:\n  kvs-node dev --data-dir /tmp/cluster\n  redis-cli -p 4001 SET greeting hello\n  redis-cli -p 4002 GET greeting"
+    after_help = "Examples:\n  kvs-node dev --data-dir cluster\n  redis-cli -p 4001 SET greeting hello\n  redis-cli -p 4002 GET greeting"
 )]
 struct Arguments {
     #[command(subcommand)]

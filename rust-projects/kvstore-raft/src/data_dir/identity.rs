@@ -64,7 +64,7 @@ impl Claim {
         let created = paths
             .filter(|path| matches!(path.try_exists(), Ok(false)))
             .collect();
-        RealFs.create_dir_all(dir)?;
+        RealFs.create_own_dir(dir)?;
         let _lock = Box::new(RealFs.lock_dir(dir)?);
         Ok((Self { _lock, created }, Identity::claim(config)?))
     }

@@ -36,6 +36,42 @@ impl RealFs {
         }
     }
 
+    /// Creates the data directory `dir` of a server if it is missing, and checks that no other user has prepared it.
+    /// Such a user could choose its data and its token, or replace its files with links. Root is trusted.
+    ///
+    /// # Errors
+    /// Another user owns the directory, the link to it, or a file in a directory that other users can write to; I/O
+    /// errors.
+    pub fn create_own_dir(self, dir: &Path) -> Result<()> {
+        self.create_dir_all(dir)?;
+        let fail = |source| Error::io("inspect", dir, source);
+        let require_own = |path: &Path, metadata: &fs::Metadata| {
+            let (uid, own) = (metadata.uid(), rustix::process::geteuid().as_raw());
+            if [0, own].contains(&uid) {
+                return Ok(());
+            }
+            let why = format!(
+                "it belongs to user {uid}, but this program runs as user {own}; run it as the owner, or choose another data directory"
+            );
+            Err(Error::io("use", path, io::Error::other(why)))
+        };
+        // The components have no slash at the end, which would resolve a link.
+        let link = dir.components().as_path().symlink_metadata();
+        require_own(dir, &link.map_err(fail)?)?;
+        let metadata = dir.metadata().map_err(fail)?;
+        require_own(dir, &metadata)?;
+        if metadata.mode() & 0o022 != 0 {
+            for entry in fs::read_dir(dir).map_err(fail)? {
+                let entry = entry.map_err(fail)?;
+                match entry.metadata() {
+                    Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                    metadata => require_own(&entry.path(), &metadata.map_err(fail)?)?,
+                }
+            }
+        }
+        Ok(())
+    }
+
     /// Returns a warning for the operator if other users have access to the data directory `dir`.
     pub fn access_warning(self, dir: &Path) -> Option<String> {
         let mode = fs::metadata(dir).ok()?.mode();
@@ -116,7 +152,7 @@ impl File for RealFile {
     }
 }
 
-/// Opens a file for reading and writing. With `create`, creates the file or empties an existing one.
+/// Opens a file for reading and writing. With `create`, creates the file or replaces an existing one.
 fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
     let op = if create { "create" } else { "open" };
     let mut options = fs::OpenOptions::new();
@@ -124,9 +160,12 @@ fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
         .read(true)
         .write(true)
         .mode(0o600)
-        .create(create)
-        .truncate(create);
-    let file = options.open(path);
+        .create_new(create);
+    let file = options.open(path).or_else(|error| match error.kind() {
+        // Do not write to the existing file: it may be a link, or other users may be able to read it.
+        io::ErrorKind::AlreadyExists => fs::remove_file(path).and_then(|()| options.open(path)),
+        _ => Err(error),
+    });
     Ok(Arc::new(RealFile {
         file: file.map_err(|source| Error::io(op, path, source))?,
         path: path.to_owned(),
@@ -270,6 +309,7 @@ impl FileSystem for RealFs {
             .mode(0o600)
             .create(true)
             .truncate(false)
+            .custom_flags(rustix::fs::OFlags::NOFOLLOW.bits().cast_signed())
             .open(&path)
             .map_err(|source| Error::io("open", &path, source))?;
         lock_dir(dir, Some(file), fs::File::try_lock)
@@ -297,6 +337,21 @@ impl FileSystem for RealFs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn new_files_are_not_written_through_links() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = |name| dir.path().join(name);
+        fs::write(path("victim"), "precious").unwrap();
+        std::os::unix::fs::symlink(path("victim"), path("BOOT.tmp")).unwrap();
+        RealFs.write_durably(&path("BOOT"), b"1").unwrap();
+        assert_eq!(fs::read(path("victim")).unwrap(), b"precious");
+        assert_eq!(fs::read(path("BOOT")).unwrap(), b"1");
+
+        std::os::unix::fs::symlink(path("missing"), path("LOCK")).unwrap();
+        assert!(RealFs.lock_dir(dir.path()).is_err());
+        assert!(!path("missing").exists());
+    }
 
     #[test]
     fn directory_stays_locked_if_the_lock_file_is_removed() {
