@@ -1,4 +1,4 @@
-//! Parses the command lines of all programs.
+//! Parses the command lines of all programs, and prints their output safely.
 //!
 //! Each program gets, without code of its own:
 //!
@@ -7,13 +7,15 @@
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
-use std::fmt::Display;
-use std::io::Write;
+mod terminal;
+
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::process::exit;
 
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
+
+pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";
 
@@ -31,11 +33,6 @@ pub fn parse<A: Parser>() -> A {
         exit(0);
     }
     A::from_arg_matches(&matches).unwrap_or_else(|error| error.format(&mut command).exit())
-}
-
-/// Prints a line to standard error. Unlike `eprintln!`, it does not panic if the write fails, so the program keeps its exit code.
-pub fn print_to_stderr(line: impl Display) {
-    let _ = writeln!(std::io::stderr(), "{line}");
 }
 
 /// Adds the options and subcommands that all programs have.

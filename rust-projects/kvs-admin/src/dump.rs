@@ -1,6 +1,6 @@
 //! Prints all pairs of a data directory as JSON lines.
 
-use std::io::{BufWriter, Write};
+use std::io::Write;
 use std::path::Path;
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -14,7 +14,7 @@ use crate::run::open;
 
 pub(crate) fn dump(dir: &Path, raw: bool) -> Result<(), Failure> {
     let engine = open(dir)?;
-    let mut out = BufWriter::new(std::io::stdout().lock());
+    let mut out = command_line::stdout();
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH);
     let now_ms = now_ms.map_or(0, |time| time.as_millis() as u64);
     let now = StoreTime::load(&engine)?.resume(now_ms);

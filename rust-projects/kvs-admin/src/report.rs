@@ -16,7 +16,8 @@ pub(crate) fn print(report: &(impl Serialize + fmt::Display), json: bool) -> Res
         true => serde_json::to_string_pretty(report).expect("all paths were converted to text"),
         false => report.to_string(),
     };
-    let written = writeln!(std::io::stdout(), "{}", text.trim_end());
+    let mut out = command_line::stdout();
+    let written = writeln!(out, "{}", text.trim_end()).and_then(|()| out.flush());
     match written.map_err(Failure::Output) {
         // The command continues, so that its exit code still shows the result.
         Err(failure) if failure.is_closed_pipe() => Ok(()),

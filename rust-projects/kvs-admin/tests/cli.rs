@@ -551,3 +551,34 @@ fn directory_of_another_user_is_not_changed() {
     }
     assert_code(&run(&["verify", &data.dir]), 0);
 }
+
+#[test]
+fn control_characters_from_a_server_are_escaped() {
+    let data = data();
+    let _running = LogEngine::open(Path::new(&data.dir), options()).unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    std::thread::spawn(move || {
+        let (mut stream, _) = listener.accept().unwrap();
+        stream.write_all(b"-ERR \x1b[2J\r\n").unwrap();
+        std::io::copy(&mut stream, &mut std::io::sink())
+    });
+    let output = run(&["backup", &data.dir, &data.path("copy"), "--addr", &addr]);
+    assert!(stderr(&output).contains("ERR \\u001b[2J"), "{output:?}");
+}
+
+#[test]
+fn backup_with_control_characters_in_its_name_is_refused() {
+    let data = data();
+    let head = serde_json::json!({
+        "keyproof-backup": 2,
+        "name": "x\nplace 2 127.0.0.1:1",
+        "cluster": "00",
+        "term": 1,
+        "index": 1,
+        "format": kvstore_raft::FORMAT,
+    });
+    fs::write(data.path("backup"), format!("{head}\n")).unwrap();
+    let output = run(&["verify", &data.path("backup")]);
+    assert!(stderr(&output).contains("control char"), "{output:?}");
+}

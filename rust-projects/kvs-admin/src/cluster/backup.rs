@@ -140,8 +140,7 @@ pub(crate) fn restore(
         Err(error) => return Err(error.into()),
     }
     let then = format!(
-        "; start it with `kvs-node run --id {node} --cluster {} --data-dir {}`",
-        name.unwrap_or(&head.name),
+        "; start it with `kvs-node run --id {node} --data-dir {}`",
         dir.display()
     );
     Ok(kept(dir, bytes, &head, &then))
@@ -191,6 +190,8 @@ fn parse(line: &[u8]) -> Result<Head, String> {
     if head.version != VERSION || head.format != u32::from(kvstore_raft::FORMAT) {
         return Err("another version of kvs-admin wrote it".to_owned());
     }
+    kvstore_raft::cluster_name(&head.name)
+        .map_err(|why| format!("the name of its cluster is invalid: {why}"))?;
     Ok(head)
 }
 

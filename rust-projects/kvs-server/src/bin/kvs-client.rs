@@ -1,20 +1,16 @@
 //! The command-line client `kvs-client`. `docs/kvs-server.md` describes how to use it.
 
-use std::io::{self, BufWriter, IsTerminal, Write};
+use std::io::{self, Write};
 use std::process::ExitCode;
 
-use kvs_server::client::{self, Args, Escaping, Failure};
+use kvs_server::client::{self, Args, Failure};
 
 /// Exit code for invalid arguments.
 const MISUSE: u8 = 2;
 
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
-    let stdout = BufWriter::new(io::stdout().lock());
-    let mut out: Box<dyn Write> = match io::stdout().is_terminal() {
-        true => Box::new(Escaping(stdout)),
-        false => Box::new(stdout),
-    };
+    let mut out = command_line::stdout();
     let done = client::run(args, &mut out).and_then(|()| out.flush().map_err(Failure::Output));
     match done {
         Ok(()) => ExitCode::SUCCESS,
@@ -31,8 +27,7 @@ fn main() -> ExitCode {
             ExitCode::from(MISUSE)
         }
         Err(error) => {
-            // The message may contain text from the server. If it cannot be printed, the exit code still reports the failure.
-            let _ = writeln!(Escaping(io::stderr()), "kvs-client: {error}");
+            command_line::print_to_stderr(format_args!("kvs-client: {error}"));
             ExitCode::FAILURE
         }
     }

@@ -1,7 +1,6 @@
 //! The client: single commands, scans, import and export of pairs, over one blocking connection.
 
 mod args;
-mod terminal;
 mod transfer;
 
 use std::ffi::OsString;
@@ -15,7 +14,6 @@ use secrets::{Secret, SecretError};
 use wire::{Client, Reply};
 
 pub use args::{Action, Args};
-pub use terminal::Escaping;
 
 /// Number of keys requested per SCAN.
 const SCAN_COUNT: &[u8] = b"512";
