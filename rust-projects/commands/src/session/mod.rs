@@ -24,6 +24,7 @@
 
 mod connection;
 mod describe;
+mod overload;
 pub(crate) mod subcommand;
 mod subscriptions;
 mod summary;
@@ -38,14 +39,12 @@ use wire::{Protocol, Reply};
 
 use crate::watch::Watches;
 use crate::{Command, CommandId, CommandKind, Context, Database, Result, Version, WatchTable};
+use overload::{Allowance, can_be_slow, within};
 use subscriptions::Subscriptions;
 use transaction::Transaction;
 
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
-
-/// The error for a request that an overloaded server refuses.
-pub const OVERLOADED: &str = "BUSY the request has waited too long for slow requests of other clients; nothing was done, try again later";
 
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]
@@ -139,7 +138,7 @@ pub trait ServerInfo {
         false
     }
 
-    /// Returns true if the session must refuse the commands that can be slow although they read few records.
+    /// Returns true if the session must refuse scripts and other expensive requests with BUSY.
     fn is_overloaded(&self) -> bool {
         false
     }
@@ -312,7 +311,26 @@ impl Session {
     /// [`crate::Error::to_reply`] and continue.
     pub fn handle(&mut self, args: &[Bytes], env: &mut SessionContext<'_>) -> Result<Decision> {
         env.context.database = self.database;
-        let reply = match self.admit(args, env.host, env.context.limits.batch_bytes) {
+        let admitted = self.admit(args, env.host, env.context.limits.batch_bytes);
+        let allowance = env.host.is_overloaded().then(|| match &admitted {
+            Admitted::Exec(requests) => Allowance::new(requests.iter().flatten()),
+            _ => Allowance::new(args),
+        });
+        let result = self.execute(admitted, env, allowance.as_ref());
+        match result.is_err() && allowance.is_some_and(|allowance| allowance.is_exceeded()) {
+            true => Ok(Decision::Reply(overload::refusal())),
+            false => result,
+        }
+    }
+
+    #[inline]
+    fn execute(
+        &mut self,
+        admitted: Admitted<'_>,
+        env: &mut SessionContext<'_>,
+        allowance: Option<&Allowance>,
+    ) -> Result<Decision> {
+        let reply = match admitted {
             Admitted::Reply(reply) => reply,
             Admitted::Unwatch(reply) => {
                 self.watches.clear(env.watches);
@@ -320,16 +338,20 @@ impl Session {
             }
             Admitted::Close(reply) => return Ok(Decision::Close(reply)),
             Admitted::Execute(command) if command.name() == "WATCH" => {
-                self.watches
-                    .add_all(env.watches, &env.context, &args[1..])?
+                within(allowance, &env.context, |context| {
+                    self.watches
+                        .add_all(env.watches, context, &command.args[1..])
+                })?
             }
             Admitted::Execute(command) => {
                 let before = env.batch.len();
-                let reply = crate::execute(&command, &env.context, env.batch)?;
+                let reply = within(allowance, &env.context, |context| {
+                    crate::execute(&command, context, env.batch)
+                })?;
                 env.watches.touch(&env.batch.ops()[before..]);
                 reply
             }
-            Admitted::Exec(requests) => self.exec(&requests, env)?,
+            Admitted::Exec(requests) => self.exec(&requests, env, allowance)?,
         };
         Ok(Decision::Reply(reply))
     }
@@ -370,22 +392,10 @@ impl Session {
         if host.is_overloaded() {
             let queued = self.transaction.as_ref().filter(|_| name == "EXEC");
             if can_be_slow(&command) || queued.is_some_and(|open| open.contains(can_be_slow)) {
-                return Err(Reply::error(OVERLOADED));
+                return Err(overload::refusal());
             }
         }
         Ok(command)
-    }
-}
-
-/// Returns true for scripts, and for the commands that work on all keys, all connections or all settings.
-fn can_be_slow(command: &Command<'_>) -> bool {
-    match command.name() {
-        "CLIENT" => [b"LIST", b"KILL"]
-            .iter()
-            .any(|name| command.args[1].eq_ignore_ascii_case(*name)),
-        "COMMAND" | "CONFIG" | "DBSIZE" | "FLUSHALL" | "FLUSHDB" | "INFO" | "KEYS"
-        | "RANDOMKEY" | "SCAN" | "SLOWLOG" => true,
-        _ => command.flow() == CommandKind::Script,
     }
 }
 

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use storage::Batch;
 use wire::Reply;
 
+use super::overload::{Allowance, within};
 use super::{Admitted, Session, SessionContext};
 use crate::error::{Outcome, Stop, settle};
 use crate::items::Items;
@@ -123,6 +124,7 @@ impl Session {
         &mut self,
         requests: &[Vec<Bytes>],
         env: &mut SessionContext<'_>,
+        allowance: Option<&Allowance>,
     ) -> Result<Reply> {
         let holds = self.watches.hold(env.watches, env.context.now);
         self.watches.clear(env.watches);
@@ -131,7 +133,7 @@ impl Session {
         }
         // Collect the changes in a separate batch, so that the caller's batch is unchanged if a request fails.
         let mut batch = Batch::new();
-        let outcome = self.run_all(requests, env, &mut batch);
+        let outcome = self.run_all(requests, env, allowance, &mut batch);
         if outcome.is_ok() {
             env.watches.touch(batch.ops());
             env.batch.extend(batch);
@@ -147,6 +149,7 @@ impl Session {
         &mut self,
         requests: &[Vec<Bytes>],
         env: &SessionContext<'_>,
+        allowance: Option<&Allowance>,
         batch: &mut Batch,
     ) -> Outcome {
         let mut overlay = Overlay::new(env.context.reader);
@@ -173,13 +176,19 @@ impl Session {
                 Ok(command) if command.flow() == CommandKind::Connection => {
                     self.decide_connection(&command, env.host)
                 }
-                Ok(command) => crate::execute(&command, &context, batch)?,
+                Ok(command) => within(allowance, &context, |context| {
+                    crate::execute(&command, context, batch)
+                })?,
                 Err(reply) => reply,
             };
             // Check after each request: short requests such as APPEND and GET can produce large results, and many of them would fill the memory.
             replies.push(reply)?;
             let added = &batch.ops()[before..];
-            batch_bytes += added.iter().map(keyspace::op_bytes).sum::<usize>();
+            let added_bytes = added.iter().map(keyspace::op_bytes).sum::<usize>();
+            if let Some(allowance) = allowance {
+                allowance.take(added_bytes)?;
+            }
+            batch_bytes += added_bytes;
             if batch_bytes > env.context.limits.batch_bytes {
                 return Err(Stop::Refuse(too_large(env.context.limits.batch_bytes)));
             }

@@ -16,15 +16,14 @@ use commands::{
 };
 use resp_server::prometheus::Counter;
 use scripting::Interpreter;
-use storage::{Batch, Durability, Limits, Op, Reader, Seq};
-use wire::{Protocol, Reply};
+use storage::{Batch, Durability, Limits, Op, Seq};
+use wire::Protocol;
 
 use super::EXPIRE_SLICE;
 use super::clock::{Clock, ClockUpdater};
 use super::committer::Committer;
 use super::config::Config;
 use super::damage::{DamagedAsEmpty, ignores_values};
-use super::overload::Limited;
 use super::pending::{Pending, View};
 
 /// Executes the commands of all connections, one after another.
@@ -167,9 +166,47 @@ impl Pipeline<'_> {
         host: &dyn ServerInfo,
         replies: &mut Vec<u8>,
     ) -> AfterReply {
+        let is_full = self.decider.has_memory_limit && !self.has_failed && self.make_room(host);
         let protocol = session.reply_protocol();
-        let (reply, then) = self.execute(session, args, host);
-        let (state, engine) = (&mut *self.state, &*self.decider.engine);
+        let state = &mut *self.state;
+        state.batch.clear();
+        let engine = &*self.decider.engine;
+        let view = View {
+            engine,
+            has_failed: self.has_failed,
+            is_late: self.is_late,
+            pending: &state.pending,
+            host,
+            read_bytes: &self.read_bytes,
+        };
+        let tolerant = DamagedAsEmpty(&view);
+        let mut env = SessionContext {
+            context: Context {
+                reader: if ignores_values(args) {
+                    &tolerant
+                } else {
+                    &view
+                },
+                version: commands::Version::LATEST,
+                now: self.now,
+                limits: self.decider.limits,
+                scripts: Some(&state.scripts),
+                max_reply_bytes: self.decider.max_reply_bytes,
+                database: commands::Database::default(),
+                is_full,
+                local: &state.local,
+            },
+            batch: &mut state.batch,
+            watches: &mut state.watches,
+            host: &view,
+            clock: resp_server::coarse_time,
+        };
+        let (reply, then) = match session.handle(args, &mut env) {
+            Ok(Decision::Reply(reply)) => (reply, AfterReply::GoOn),
+            Ok(Decision::Close(reply)) => (reply, AfterReply::Close),
+            Err(error) => (error.to_reply(), AfterReply::GoOn),
+        };
+        state.scripts.end_request();
         let pending = state.pending.get_mut();
         if session.reply_protocol() != protocol {
             // HELLO and CLIENT REPLY affect later replies only, so finish the earlier replies first.
@@ -197,67 +234,6 @@ impl Pipeline<'_> {
             pending.encode(session.reply_protocol(), replies);
         }
         then
-    }
-
-    /// Executes one request, and leaves its changes in the batch of the state.
-    #[inline]
-    fn execute(
-        &mut self,
-        session: &mut Session,
-        args: &[Bytes],
-        host: &dyn ServerInfo,
-    ) -> (Reply, AfterReply) {
-        let is_full = self.decider.has_memory_limit && !self.has_failed && self.make_room(host);
-        let state = &mut *self.state;
-        state.batch.clear();
-        let view = View {
-            engine: &*self.decider.engine,
-            has_failed: self.has_failed,
-            is_late: self.is_late,
-            pending: &state.pending,
-            host,
-            read_bytes: &self.read_bytes,
-        };
-        let tolerant = DamagedAsEmpty(&view);
-        let reader: &dyn Reader = if ignores_values(args) {
-            &tolerant
-        } else {
-            &view
-        };
-        let limited = self.is_late.then(|| {
-            let request_bytes = args.iter().map(Bytes::len).sum::<usize>();
-            // EXEC executes the requests that the session has queued.
-            let is_exec = args[0].eq_ignore_ascii_case(b"EXEC");
-            let queued_bytes = if is_exec { session.memory_bytes() } else { 0 };
-            Limited::new(reader, &self.read_bytes, request_bytes + queued_bytes)
-        });
-        let mut env = SessionContext {
-            context: Context {
-                reader: limited.as_ref().map_or(reader, |limited| limited),
-                version: commands::Version::LATEST,
-                now: self.now,
-                limits: self.decider.limits,
-                scripts: Some(&state.scripts),
-                max_reply_bytes: self.decider.max_reply_bytes,
-                database: commands::Database::default(),
-                is_full,
-                local: &state.local,
-            },
-            batch: &mut state.batch,
-            watches: &mut state.watches,
-            host: &view,
-            clock: resp_server::coarse_time,
-        };
-        let result = match session.handle(args, &mut env) {
-            Ok(Decision::Reply(reply)) => (reply, AfterReply::GoOn),
-            Ok(Decision::Close(reply)) => (reply, AfterReply::Close),
-            Err(_) if limited.as_ref().is_some_and(Limited::is_exceeded) => {
-                (Reply::error(commands::OVERLOADED), AfterReply::GoOn)
-            }
-            Err(error) => (error.to_reply(), AfterReply::GoOn),
-        };
-        state.scripts.end_request();
-        result
     }
 
     /// Removes keys if the data exceeds the memory limit. Returns true if commands that add data must be refused.

@@ -10,7 +10,7 @@ use wire::{Reply, Request};
 
 use super::Shared;
 use super::decider::AfterReply;
-use super::overload::{LATE_READ_BYTES, MAX_WAIT, SLOW_BURST};
+use super::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
 
 /// Maximum number of requests in a burst, which is executed under one lock.
 const BURST_REQUESTS: usize = 1024;
@@ -73,10 +73,6 @@ impl ClientState {
         let mut began = coarse_time();
         let (start, deadline) = (Instant::now(), began + BURST_TIME);
         burst.is_late = began - arrived > MAX_WAIT;
-        let max_read_bytes = match burst.is_late {
-            true => LATE_READ_BYTES,
-            false => BURST_READ_BYTES,
-        };
         let next = loop {
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
             let (session, ended) = (&self.session, coarse_time());
@@ -96,8 +92,9 @@ impl ClientState {
             }
             if count == BURST_REQUESTS
                 || replies.len() >= BURST_REPLY_BYTES
-                || burst.read_bytes() >= max_read_bytes
+                || burst.read_bytes() >= BURST_READ_BYTES
                 || ended >= deadline
+                || (burst.is_late && start.elapsed() >= LATE_BURST_TIME)
             {
                 break Next::Again;
             }

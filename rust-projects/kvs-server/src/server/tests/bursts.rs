@@ -215,10 +215,27 @@ fn late_requests_are_executed_only_if_they_are_cheap() {
     let mut client = server.client();
     call(&mut client, "SETRANGE large 1000000 x");
     call(&mut client, &format!("SET small {}", "x".repeat(60_000)));
-    let mut streams: Vec<_> = (0..2).map(|_| server.send("")).collect();
-    for stream in &mut streams {
-        expect(stream, &["MULTI", "EVAL return 0"], &["+OK", "+QUEUED"]);
-    }
+    let busy = "BUSY the request has waited too long";
+    let aborted = format!("-EXECABORT Transaction discarded because of: {busy}");
+    let busy = &format!("-{busy}")[..];
+    let cases: [(&[&str], &str, &str); 7] = [
+        (&[], "SET a 1", "+OK"),
+        (&[], "EVAL return 0", busy),
+        (&[], "GETDEL large", busy),
+        (&[], "MGET small small small small small", busy),
+        (&["MULTI", "INCR b"], "EXEC", "*1\r\n:1"),
+        (&["MULTI", "KEYS *"], "EXEC", &aborted),
+        (&["MULTI", "SETBIT c 9999999 1", "GET c"], "EXEC", busy),
+    ];
+    let mut streams = cases.map(|(queued, ..)| {
+        let mut stream = server.send("");
+        expect(&mut stream, &["PING"], &["+PONG"]);
+        for &request in queued {
+            let reply = if request == "MULTI" { "+OK" } else { "+QUEUED" };
+            expect(&mut stream, &[request], &[reply]);
+        }
+        stream
+    });
     let mut scripts: Vec<_> = (0..40).map(|_| server.send("")).collect();
     for stream in &mut scripts {
         expect(stream, &["PING"], &["+PONG"]);
@@ -232,18 +249,12 @@ fn late_requests_are_executed_only_if_they_are_cheap() {
     for stream in &mut scripts {
         stream.write_all(b"EVAL 'while 1 do end' 0\n").unwrap();
     }
-    let expensive = ["GETDEL large", "MGET small small small small small"];
-    for (stream, request) in streams.iter_mut().zip(expensive) {
-        stream
-            .write_all(format!("EXEC\nSET a 1\n{request}\n").as_bytes())
-            .unwrap();
+    for (stream, (_, request, _)) in streams.iter_mut().zip(cases) {
+        stream.write_all(format!("{request}\n").as_bytes()).unwrap();
     }
     drop((sent, scripts));
-    let busy = commands::OVERLOADED;
-    let replies =
-        format!("-EXECABORT Transaction discarded because of: {busy}\r\n+OK\r\n-{busy}\r\n");
-    for stream in &mut streams {
-        receive(stream, &replies);
+    for (stream, (.., reply)) in streams.iter_mut().zip(cases) {
+        receive(stream, reply);
     }
-    assert_eq!(call(&mut client, "EXISTS large a"), Reply::Integer(2));
+    assert_eq!(call(&mut client, "EXISTS large a b c"), Reply::Integer(3));
 }
