@@ -50,6 +50,9 @@ const MAX_TIME_STEP_MS: u64 = 600_000;
 const MAX_EXPIRED: usize = 1000;
 /// Estimate of the bytes that the removal of [`MAX_EXPIRED`] keys reads. It limits the number of such entries in one step.
 const EXPIRY_READ_BYTES: usize = 8 << 20;
+/// Number of bytes that a range deletion of a TiKV client counts towards the size of a step. All other reads and changes in the step are compared
+/// with each deleted range, so the time of a step grows with the square of their number.
+const RANGE_DELETION_BYTES: usize = 1 << 20;
 
 /// The state machine has failed, so this server must stop.
 #[derive(Debug, thiserror::Error)]
@@ -336,7 +339,8 @@ impl Machine {
     /// much work.
     pub(crate) fn dry_run(&self, request: &Request, allowance: Option<usize>) -> (Batch, usize) {
         let (reader, mut batch) = (self.engine.latest(), Batch::new());
-        let bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
+        let mut bounds = allowance.map_or(self.bounds, |bytes| self.bounds.within(bytes));
+        bounds.counts_blind_writes = true;
         let moment = self.own.moment(&self.local);
         // An error occurs again when the request is applied, and is handled then.
         let decided = decide::apply(request, reader, moment, bounds, false, &mut batch);
@@ -438,7 +442,7 @@ impl Machine {
             Body::Changes(changes) => {
                 let is_good = entry.id.term == changes.term && self.region.epoch == changes.epoch;
                 if is_good {
-                    self.change(&changes.batch, reader, batch)?;
+                    self.change(&changes.batch, reader, batch, effects)?;
                 }
                 effects.decided.push((entry.id, is_good));
             }
@@ -491,9 +495,13 @@ impl Machine {
         changes: &Batch,
         reader: &dyn Reader,
         batch: &mut Batch,
+        effects: &mut Effects,
     ) -> Result<(), MachineError> {
         let mut is_region_changed = false;
         for op in changes.ops() {
+            if matches!(op, Op::DeleteRange { .. }) {
+                effects.read_bytes += RANGE_DELETION_BYTES;
+            }
             is_region_changed |= matches!(op, Op::Put { key, .. } if Region::is_at(key));
             batch.push(op.clone());
         }
