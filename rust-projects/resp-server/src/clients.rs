@@ -34,6 +34,8 @@ pub enum Memory {
     Session,
     /// Lines of MONITOR that the connection has not taken yet.
     Monitor,
+    /// Bytes that TLS has received before authentication, and may keep.
+    Tls,
 }
 
 /// The open connections of a server.
@@ -191,8 +193,10 @@ pub struct Client {
     pub(crate) closes_after_reply: AtomicBool,
     /// True if the task was aborted. It may not have ended yet.
     is_closing: AtomicBool,
+    /// True if the client uses TLS and has not authenticated.
+    is_throttled: AtomicBool,
     /// Bytes for each kind of [`Memory`]. They change only while the list is locked.
-    memory: [AtomicUsize; 4],
+    memory: [AtomicUsize; 5],
     pub(crate) clients: Arc<Clients>,
 }
 
@@ -214,6 +218,7 @@ impl Client {
             monitor: Monitor::default(),
             closes_after_reply: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
+            is_throttled: AtomicBool::new(false),
             memory: Default::default(),
             clients,
         }
@@ -258,9 +263,18 @@ impl Client {
 
     /// Marks the connection as authenticated, so that new connections cannot take its place.
     pub(crate) fn set_authenticated(&self) {
+        self.is_throttled.store(false, Ordering::Relaxed);
         if let Some(entry) = lock(&self.clients.list).entries.get_mut(&self.id) {
             entry.is_authenticated = true;
         }
+    }
+
+    pub(crate) fn throttle(&self) {
+        self.is_throttled.store(true, Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_throttled(&self) -> bool {
+        self.is_throttled.load(Ordering::Relaxed)
     }
 
     pub(crate) fn is_closing(&self) -> bool {

@@ -276,6 +276,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
                 Next::Read => {
                     if let Some((_, delay)) = &mut self.requests.delayed {
                         time::sleep(std::mem::take(delay)).await;
+                    } else if self.client.is_throttled() {
+                        // Any read can make TLS work, even if it returns no byte.
+                        let turns = self.server.turns.clone();
+                        if !Box::pin(turns.run(self.receive(stopped.as_mut()))).await? {
+                            return Ok(());
+                        }
+                        self.restricted_turns += 1;
                     } else if !self.receive(stopped.as_mut()).await? {
                         return Ok(());
                     } else if self.requests.is_restricted {
@@ -477,6 +484,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         self.stream.shutdown().await?;
         let (mut input, mut nowhere) = ((&mut self.stream).take(LINGER_BYTES), tokio::io::sink());
         let discard = tokio::io::copy(&mut input, &mut nowhere);
+        let discard = Box::pin(self.server.turns.run(discard));
         // Ignore a timeout: the connection is closed anyway.
         let _ = time::timeout(LINGER_TIMEOUT, discard).await;
         Ok(())

@@ -36,6 +36,7 @@ mod process;
 pub mod prometheus;
 mod slowlog;
 mod stats;
+mod throttled;
 mod turns;
 mod web_page;
 
@@ -62,6 +63,7 @@ pub use info::Info;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
 pub use process::stop_signal;
 pub use stats::Stats;
+pub use throttled::Throttled;
 pub use turns::Turns;
 pub use web_page::{WEB_PAGE_REFUSAL, is_from_web_page};
 
@@ -149,7 +151,7 @@ pub fn bind(addr: SocketAddr) -> io::Result<TcpSocket> {
 pub async fn serve<S, F, H>(
     listener: TcpListener,
     clients: Arc<Clients>,
-    handshake: impl Fn(TcpStream) -> F,
+    handshake: impl Fn(TcpStream, &Arc<Client>) -> F,
     handler: impl Fn(Arc<Client>) -> H,
     shutdown: impl Future<Output = ()>,
 ) where
@@ -181,7 +183,8 @@ pub async fn serve<S, F, H>(
                 let Some(slot) = server.admit(&socket, &client) else {
                     continue;
                 };
-                let (handshake, handler) = (handshake(socket), handler(Arc::clone(&client)));
+                let (handshake, handler) =
+                    (handshake(socket, &client), handler(Arc::clone(&client)));
                 let (listed, is_listed) = oneshot::channel::<()>();
                 let task = tokio::spawn(async move {
                     // Wait until the task is in the list, because its end removes it from there.

@@ -116,7 +116,8 @@ fn start_handler<H: Handler>(config: Config, handler: fn() -> H) -> (SocketAddr,
             let listener = socket.listen(128).unwrap();
             sender.send(listener.local_addr().unwrap()).unwrap();
             // Like TLS, this stream keeps bytes until it is flushed.
-            let buffered = |socket| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
+            let buffered =
+                |socket, _: &_| ready(Ok(BufWriter::with_capacity(2 * VALUE_BYTES, socket)));
             let clients = Arc::new(Clients::new(config, counted));
             serve(listener, clients, buffered, |_| handler(), pending()).await;
         });

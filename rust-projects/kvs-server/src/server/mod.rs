@@ -205,7 +205,7 @@ async fn serve_clients(
 }
 
 /// Completes the handshake at once, because plain TCP has none.
-fn ready_ok(socket: TcpStream) -> Ready<io::Result<TcpStream>> {
+fn ready_ok(socket: TcpStream, _: &Arc<resp_server::Client>) -> Ready<io::Result<TcpStream>> {
     ready(Ok(socket))
 }
 

@@ -190,7 +190,7 @@ impl Authenticator {
         addrs: &[SocketAddr],
         tokens: &[Token; 2],
     ) -> io::Result<Box<dyn Stream>> {
-        let socket = connect_tcp(addrs).await?;
+        let socket = resp_server::Throttled::new(connect_tcp(addrs).await?);
         let has_certificates = self.credentials.are_there();
         match self
             .credentials
@@ -200,9 +200,13 @@ impl Authenticator {
         {
             Ok(mut stream) if stream.get_ref().1.alpn_protocol() == Some(MEMBER_PROTOCOL) => {
                 prove(&mut stream, tokens).await?;
+                stream.get_mut().0.lift();
                 Ok(Box::new(stream))
             }
-            Ok(stream) if self.allows_old_nodes() => Ok(self.without_proofs(stream)),
+            Ok(mut stream) if self.allows_old_nodes() => {
+                stream.get_mut().0.lift();
+                Ok(self.without_proofs(stream))
+            }
             Err(error) if has_certificates || !is_not_tls(&error) => Err(error),
             Err(_) if self.allows_old_nodes() => Ok(self.without_proofs(connect_tcp(addrs).await?)),
             _ => Err(ProofError::Unsupported.into()),

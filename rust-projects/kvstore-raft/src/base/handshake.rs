@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use resp_server::Turns;
+use resp_server::{Throttled, Turns};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -27,14 +27,17 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
     acceptor: TlsAcceptor,
     stream: S,
     turns: Turns,
-) -> io::Result<TlsStream<S>> {
-    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, turns.run(acceptor.accept(stream))).await;
-    shaken.unwrap_or_else(|_| {
+) -> io::Result<TlsStream<Throttled<S>>> {
+    let accepted = turns.run(acceptor.accept(Throttled::new(stream)));
+    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, accepted).await;
+    let mut stream = shaken.unwrap_or_else(|_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
             "the handshake took longer than five seconds",
         ))
-    })
+    })?;
+    stream.get_mut().0.lift();
+    Ok(stream)
 }
 
 /// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that the same line was logged recently.

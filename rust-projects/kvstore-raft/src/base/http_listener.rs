@@ -38,6 +38,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// First byte of a TLS connection.
 const TLS_HANDSHAKE: u8 = 22;
+/// Maximum size of the TLS records with the proofs of the token. They are read outside the queue for handshakes.
+const MAX_PROOF_BYTES: usize = 256;
 /// Maximum size of the headers of an HTTP/1 request.
 const MAX_HEADER_BYTES: usize = 16 << 10;
 /// Maximum size of the headers of an HTTP/2 request. It is lower, because a connection can have many requests.
@@ -168,10 +170,12 @@ impl Gate {
         if stream.get_ref().1.alpn_protocol() != Some(MEMBER_PROTOCOL) {
             return credentials.are_there().then(|| Box::new(stream) as _);
         }
+        stream.get_mut().0.limit_to(MAX_PROOF_BYTES);
         if !self.authenticator.verify(&mut stream).await.ok()? {
             self.count_token_failure(connection.from);
             return None;
         }
+        stream.get_mut().0.lift();
         connection.set_knows_token();
         Some(Box::new(stream))
     }

@@ -78,12 +78,15 @@ pub(crate) async fn serve(
         |client| ClientHandler::new(client, shared.clone(), inbox.clone(), Arc::clone(&all));
     match guard.client_tls {
         None => {
-            let plain = |socket| ready(Ok(socket));
+            let plain = |socket, _: &_| ready(Ok(socket));
             resp_server::serve(listener, clients, plain, handler, pending()).await;
         }
         Some(acceptor) => {
             let turns = Turns::default();
-            let encrypted = move |socket| handshake(acceptor.clone(), socket, turns.clone());
+            let encrypted = move |socket, client: &_| {
+                let socket = resp_server::Throttled::of_client(socket, client);
+                handshake(acceptor.clone(), socket, turns.clone())
+            };
             resp_server::serve(listener, clients, encrypted, handler, pending()).await;
         }
     }
