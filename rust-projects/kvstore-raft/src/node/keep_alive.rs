@@ -13,6 +13,7 @@ use raft::{Liveness, NodeId};
 use tonic::transport::Channel;
 
 use super::cluster_state::Shared;
+use super::request_queue::NodeHandle;
 
 /// Number of keep-alives that a node sends to a peer within one election timeout.
 const PER_ELECTION_TIMEOUT: u32 = 5;
@@ -41,6 +42,7 @@ pub(super) async fn send(
     peer: NodeId,
     channel: Channel,
     shared: Shared,
+    inbox: NodeHandle,
     election_timeout: Duration,
 ) {
     let mut client = PeerClient::new(channel);
@@ -53,6 +55,7 @@ pub(super) async fn send(
                 from: view.identity.node,
                 term: view.standing.term,
                 leader: view.standing.leader.unwrap_or(0),
+                has_fast_disk: inbox.disk_speeds().is_fast(Instant::now()),
             }
         };
         if alive.leader == alive.from || alive.leader == peer {
@@ -75,7 +78,7 @@ pub(super) mod tests {
     use crate::base::token::Token;
     use crate::node::cluster_state::ClusterState;
     use crate::node::peers::{Peers, Service};
-    use crate::node::request_queue::{NodeHandle, NodeRequest};
+    use crate::node::request_queue::NodeRequest;
 
     /// Returns the state of a member of a cluster that node 1 leads in term 7.
     pub(crate) fn member(node: NodeId) -> Shared {
@@ -121,6 +124,13 @@ pub(super) mod tests {
             inbox.keep_alives().take().remove(&1)
         });
         assert_eq!(hint, Liveness::KeepAlive { term: 7, leader: 1 });
+        let members = raft::Configuration::of_voters([1]);
+        test_support::until("the leader reports a fast disk", || {
+            inbox
+                .disk_speeds()
+                .fast_majority(&members, Instant::now())
+                .pop()
+        });
 
         let next = || incoming.next(test_support::DEADLINE);
         leader.send(2, replica::PeerMessage::Removed);

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prost::Message as _;
 use proto::peer as pb;
@@ -139,7 +139,13 @@ impl Peers {
         let (inbox, metadata) = (self.inbox.clone(), self.metadata.clone());
         let messages = keep_sending(peer, channel, receiver, inbox, metadata);
         let (separate, shared) = (view.authenticator.channel(address)?, self.shared.clone());
-        let keep_alives = keep_alive::send(peer, separate, shared, self.election_timeout);
+        let keep_alives = keep_alive::send(
+            peer,
+            separate,
+            shared,
+            self.inbox.clone(),
+            self.election_timeout,
+        );
         tokio::spawn(async {
             tokio::select! {
                 () = messages => {}
@@ -464,6 +470,8 @@ impl Peer for Service {
         let alive = request.get_ref();
         self.check_member(&alive.cluster, alive.from)?;
         self.inbox.keep_alives().record(alive);
+        let speeds = self.inbox.disk_speeds();
+        speeds.record_report(alive.from, alive.has_fast_disk, Instant::now());
         Ok(Response::new(pb::End {}))
     }
 

@@ -26,6 +26,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::Reply;
 
 use super::keep_alive::Arrivals;
+use super::slow_disk::DiskSpeeds;
 use crate::base::metrics::{Consistency, Metrics};
 
 /// Limits on client requests that are not answered yet.
@@ -277,6 +278,7 @@ struct Waiting {
     queues: Mutex<Queues>,
     arrived: Condvar,
     keep_alives: Arrivals,
+    disk_speeds: DiskSpeeds,
 }
 
 impl Waiting {
@@ -375,6 +377,11 @@ impl NodeHandle {
     /// Returns the keep-alives of peers. They do not wait in a queue.
     pub(super) fn keep_alives(&self) -> &Arrivals {
         &self.waiting.keep_alives
+    }
+
+    /// Returns the speed of the disks of this node and its peers.
+    pub(super) fn disk_speeds(&self) -> &DiskSpeeds {
+        &self.waiting.disk_speeds
     }
 
     /// Returns the node's metrics.

@@ -6,8 +6,7 @@
 //!                                     '--> log: append all, one sync --> step(Persisted) --> messages that waited, answers
 //! ```
 //!
-//! Events that arrive during a sync are processed after it, and the next sync covers all of them. This is group commit without a timer. This
-//! module never reads Raft's state to make a decision.
+//! Events that arrive during a sync are processed after it, and the next sync covers all of them. This is group commit without a timer.
 
 use std::collections::HashMap;
 use std::ops::RangeInclusive;
@@ -17,7 +16,7 @@ use std::time::{Duration, Instant};
 use raft::{Index, Liveness, Message, NodeId, Refused};
 use raft_log::RaftLog;
 use replica::{
-    Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, PeerMessage, Replica,
+    Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, Order, PeerMessage, Replica,
     Request, StateEngine, Stop,
 };
 
@@ -500,6 +499,7 @@ impl Node {
         };
         let entries = || writes.iter().flat_map(|(_, write)| &write.entries);
         let bytes = entries().map(raft::Entry::size).sum::<usize>() as u64;
+        let append_began = Instant::now();
         if !self.states.append_log(bytes, || self.log.append(&writes))? {
             self.unwritten = writes;
             self.unwritten_since.get_or_insert_with(Instant::now);
@@ -512,7 +512,29 @@ impl Node {
         let began = Instant::now();
         self.log.sync()?;
         metrics.log_sync.observe(began.elapsed());
+        let speeds = self.inbox.disk_speeds();
+        // Begin the transfer first. Entries that are proposed after this sync would need another one, and the transfer would time out.
+        if speeds.record_write(bytes, append_began, Instant::now()) {
+            self.transfer_to_fast_disk()?;
+        }
         self.step(Event::Persisted(number))
+    }
+
+    /// Transfers the leadership if this node leads, and a majority has fast disks.
+    fn transfer_to_fast_disk(&mut self) -> Result<(), NodeError> {
+        let (core, speeds) = (self.replica.core(), self.inbox.disk_speeds());
+        let fast = speeds.fast_majority(core.configuration().1, Instant::now());
+        let peers = core.matched().filter(|(peer, _)| fast.contains(peer));
+        let Some((to, _)) = peers.max_by_key(|&(_, matched)| matched) else {
+            return Ok(());
+        };
+        tracing::warn!(
+            to,
+            "transferring the leadership, because the disk of this node is slow: check the disk"
+        );
+        // No client waits for the answer. If the transfer fails, the next slow write starts another one.
+        self.last_client += 1;
+        self.step(Event::Order(self.last_client, Order::Transfer(Some(to))))
     }
 
     /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns the refusal that a busy peer would

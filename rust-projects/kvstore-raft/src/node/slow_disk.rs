@@ -1,0 +1,117 @@
+//! Detection of a leader whose disk is much slower than the disks of its followers.
+//!
+//! Each request waits for the leader's thread, and this thread waits for the disk. Keep-alives prevent an election in the meantime. So the
+//! leader must transfer its leadership, or one slow disk would delay all clients.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
+
+use raft::{Configuration, NodeId};
+
+/// A disk is fast if no write to the log within [`PERIOD`] took this long.
+const FAST: Duration = Duration::from_millis(250);
+/// A write to the log is slow if it takes this long, plus one second for each [`BYTES_PER_SECOND`].
+const SLOW: Duration = Duration::from_secs(1);
+const BYTES_PER_SECOND: u64 = 10 << 20;
+/// A disk is slow after this number of slow writes, if each followed the previous one within [`PERIOD`].
+const SLOW_WRITES: u32 = 3;
+const PERIOD: Duration = Duration::from_secs(10);
+/// Time for which a peer's report of a fast disk is valid.
+const REPORT_LIFETIME: Duration = Duration::from_secs(2);
+
+/// The speed of this node's disk, and the reports of its peers.
+#[derive(Default)]
+pub(crate) struct DiskSpeeds(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    /// The end of the last write that was not fast.
+    delayed: Option<Instant>,
+    /// The number of recent slow writes, and the end of the last one.
+    slow: Option<(u32, Instant)>,
+    /// The peers whose latest report was a fast disk, and the time of this report.
+    fast_peers: BTreeMap<NodeId, Instant>,
+}
+
+impl DiskSpeeds {
+    fn state(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a write of `bytes` bytes to the log. Returns true if this write was slow, and the disk is slow.
+    pub(super) fn record_write(&self, bytes: u64, began: Instant, ended: Instant) -> bool {
+        if ended - began < FAST {
+            return false;
+        }
+        let mut state = self.state();
+        state.delayed = Some(ended);
+        if ended - began < SLOW + Duration::from_secs(bytes / BYTES_PER_SECOND) {
+            return false;
+        }
+        let earlier = state.slow.filter(|&(_, at)| began < at + PERIOD);
+        let count = earlier.map_or(1, |(count, _)| count + 1);
+        state.slow = Some((count, ended));
+        count >= SLOW_WRITES
+    }
+
+    /// Returns whether this node's disk is fast.
+    pub(super) fn is_fast(&self, now: Instant) -> bool {
+        self.state().delayed.is_none_or(|at| now >= at + PERIOD)
+    }
+
+    /// Records a peer's report about its disk.
+    pub(super) fn record_report(&self, peer: NodeId, is_fast: bool, now: Instant) {
+        match is_fast {
+            true => self.state().fast_peers.insert(peer, now),
+            false => self.state().fast_peers.remove(&peer),
+        };
+    }
+
+    /// Returns the voters with fast disks if they are a majority. Otherwise returns none, because another leader would wait for a slow disk too.
+    pub(super) fn fast_majority(&self, members: &Configuration, now: Instant) -> Vec<NodeId> {
+        let state = self.state();
+        let is_fast = |node| {
+            let reported = state.fast_peers.get(&node);
+            reported.is_some_and(|&at| now < at + REPORT_LIFETIME)
+        };
+        let is_majority = members.quorum(is_fast) == Some(true);
+        let voters = members.voters.iter().copied();
+        voters
+            .filter(|&node| is_majority && is_fast(node))
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn disk_is_slow_only_after_repeated_slow_writes() {
+        let (speeds, start) = (DiskSpeeds::default(), Instant::now());
+        let at = |seconds| start + Duration::from_secs(seconds);
+        let write = |bytes, began| speeds.record_write(bytes, at(began), at(began + 2));
+        assert!(speeds.is_fast(start));
+        assert_eq!([0, 20, 40].map(|began| write(1, began)), [false; 3]);
+        assert_eq!([42, 44, 46].map(|began| write(64 << 20, began)), [false; 3]);
+        assert_eq!(
+            [60, 62, 64].map(|began| write(1, began)),
+            [false, false, true]
+        );
+        assert!(!speeds.is_fast(at(70)));
+        assert!(speeds.is_fast(at(80)));
+    }
+
+    #[test]
+    fn successors_need_a_majority_with_fast_disks() {
+        let (speeds, now) = (DiskSpeeds::default(), Instant::now());
+        let members = Configuration::of_voters([1, 2, 3]);
+        speeds.record_report(2, true, now);
+        speeds.record_report(3, true, now);
+        assert_eq!(speeds.fast_majority(&members, now), [2, 3]);
+        assert!(speeds.fast_majority(&members, now + PERIOD).is_empty());
+        speeds.record_report(3, false, now);
+        assert!(speeds.fast_majority(&members, now).is_empty());
+    }
+}
