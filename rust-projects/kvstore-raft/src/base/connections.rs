@@ -16,7 +16,7 @@ use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use rustix::net::sockopt;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
 use tokio::time::{self, Instant, Sleep};
 
@@ -254,11 +254,20 @@ impl Connection {
         request: impl Future<Output = T>,
     ) -> Option<T> {
         let mut request = pin!(request);
-        let steps = std::future::poll_fn(|context| match client_has_gone() {
+        let steps = std::future::poll_fn(|context| match self.has_ended() {
             true => Poll::Ready(None),
             false => request.as_mut().poll(context).map(Some),
         });
         CURRENT.scope(Arc::clone(self), steps).await
+    }
+
+    /// Returns true if either side has closed the connection. Does not rely on the connection's task, which may wait behind the requests.
+    fn has_ended(&self) -> bool {
+        lock(&self.stream).as_ref().is_none_or(|(stream, _)| {
+            let ready = pin!(stream.ready(Interest::READABLE))
+                .poll(&mut Context::from_waker(Waker::noop()));
+            matches!(ready, Poll::Ready(Ok(ready)) if ready.is_read_closed())
+        })
     }
 
     /// Frees the file descriptor at once. The task of the connection gets an error.
@@ -455,9 +464,20 @@ pub(crate) mod tests {
 
     /// Runs `request` for a client. The client disconnects when the request calls the function that it receives.
     pub(crate) async fn as_client<T>(request: impl AsyncFnOnce(&dyn Fn()) -> T) -> Option<T> {
-        let sockets = connect(&Table::new(8), 1, 1).await;
-        let connection = &sockets[0].connection;
+        let (socket, _client) = pair().await;
+        let connection = &socket.connection;
         connection.while_open(request(&|| connection.close())).await
+    }
+
+    /// Returns both ends of a connection.
+    async fn pair() -> (Socket, TcpStream) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await;
+        let (stream, from) = listener.accept().await.unwrap();
+        (
+            Table::new(8).open(stream, from, Instant::now()),
+            client.unwrap(),
+        )
     }
 
     fn still_open(sockets: &[Socket]) -> Vec<usize> {
@@ -529,10 +549,14 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn request_does_not_continue_after_its_client_has_gone() {
-        let request = async |disconnect: &dyn Fn()| {
-            disconnect();
-            tokio::task::yield_now().await;
-        };
-        assert_eq!(as_client(request).await, None);
+        let (socket, client) = pair().await;
+        let request = socket.connection.while_open(async {
+            drop(client);
+            let start = Instant::now();
+            while start.elapsed() < test_support::DEADLINE {
+                tokio::task::yield_now().await;
+            }
+        });
+        assert_eq!(request.await, None);
     }
 }

@@ -42,8 +42,11 @@ const TLS_HANDSHAKE: u8 = 22;
 const MAX_HEADER_BYTES: usize = 16 << 10;
 /// Maximum size of the headers of an HTTP/2 request. It is lower, because a connection can have many requests.
 const MAX_HTTP2_HEADER_BYTES: u32 = 4 << 10;
-/// Maximum number of received bytes of a client's connection that no service has read yet.
-const CLIENT_WINDOW_BYTES: u32 = 128 << 10;
+/// Smallest window of a client's connection: the number of received bytes that no service has read yet.
+const MIN_WINDOW_BYTES: u32 = 128 << 10;
+/// Window for each simultaneous request. The HTTP/2 server counts a short frame as 256 bytes, and closes the connection if the unread ones
+/// exceed half of the window.
+const WINDOW_BYTES_PER_STREAM: u32 = 512;
 /// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds back further requests.
 const MAX_STREAMS: u32 = 1024;
 /// Maximum number of simultaneous requests on any other connection. The HTTP/2 server uses memory for a request before the gate can refuse
@@ -128,7 +131,6 @@ impl Gate {
         connection: Arc<Connection>,
         shared_streams: &Semaphore,
     ) {
-        let window = (!connection.knows_token()).then_some(CLIENT_WINDOW_BYTES);
         let (streams, _share) = if connection.knows_token() {
             (MAX_STREAMS, None)
         } else if self.blocks_tikv || self.has_only_pages {
@@ -137,6 +139,8 @@ impl Gate {
         } else {
             take_streams(shared_streams)
         };
+        let window = MIN_WINDOW_BYTES.max(streams * WINDOW_BYTES_PER_STREAM);
+        let window = (!connection.knows_token()).then_some(window);
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().max_buf_size(MAX_HEADER_BYTES);
         server
@@ -205,11 +209,16 @@ impl Gate {
             return refusal;
         }
         connection.admit_client();
+        let version = request.version();
         let response = request_memory::answer(routes, request, connection, self.max_memory_bytes);
-        match connection.while_open(response).await {
-            Some(response) => response.unwrap_or_else(Status::into_http),
-            None => Status::cancelled("the connection is closed").into_http(),
-        }
+        let response = match version {
+            Version::HTTP_2 => connection.while_open(response).await,
+            // An HTTP/1 client may close its side of the connection before it reads the reply.
+            _ => Some(response.await),
+        };
+        let response =
+            response.unwrap_or_else(|| Err(Status::cancelled("the connection is closed")));
+        response.unwrap_or_else(Status::into_http)
     }
 
     /// Returns the refusal of a request whose connection has not proved that it knows the token; `None` if the request is allowed.
@@ -311,6 +320,49 @@ mod tests {
 
     use super::*;
 
+    fn gate(routes: axum::Router, client_runtime: Handle) -> Gate {
+        Gate {
+            routes,
+            authenticator: Authenticator::default(),
+            blocks_tikv: false,
+            has_only_pages: false,
+            max_connections: 8,
+            max_memory_bytes: 64 << 20,
+            client_runtime,
+            metrics: Arc::default(),
+            lines: LogRateLimiter::default(),
+        }
+    }
+
+    #[tokio::test]
+    async fn client_can_send_all_its_short_requests_at_once() {
+        use tokio::io::AsyncWriteExt;
+
+        let (arrived, mut arrivals) = tokio::sync::mpsc::unbounded_channel();
+        // The service leaves the bodies unread.
+        let routes = axum::Router::new().fallback(async move |request: Request| {
+            arrived.send(request).unwrap();
+            std::future::pending::<()>().await;
+        });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let client = TcpStream::connect(listener.local_addr().unwrap()).await;
+        tokio::spawn(gate(routes, Handle::current()).serve(listener));
+        // The preface and empty settings. Then, for each request, the headers `POST http /` and a byte of the body.
+        let mut bytes = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0".to_vec();
+        for stream in 0..MAX_STREAMS {
+            let id = (2 * stream + 1).to_be_bytes();
+            bytes.extend([&[0, 0, 3, 1, 4], &id[..], &[0x83, 0x86, 0x84]].concat());
+            bytes.extend([&[0, 0, 1, 0, 0], &id[..], &[0]].concat());
+        }
+        let mut client = client.unwrap();
+        client.write_all(&bytes).await.unwrap();
+        let mut requests = Vec::new();
+        while requests.len() < MAX_STREAMS as usize {
+            let next = time::timeout(test_support::DEADLINE, arrivals.recv());
+            requests.push(next.await.unwrap());
+        }
+    }
+
     #[test]
     fn client_request_does_not_block_the_runtime_of_the_node() {
         let runtime = || {
@@ -330,17 +382,8 @@ mod tests {
                 .send(receiver.recv_timeout(test_support::DEADLINE))
                 .unwrap();
         };
-        let gate = Gate {
-            routes: axum::Router::new().route("/", axum::routing::get(page)),
-            authenticator: Authenticator::default(),
-            blocks_tikv: false,
-            has_only_pages: false,
-            max_connections: 8,
-            max_memory_bytes: 1 << 20,
-            client_runtime: clients.handle().clone(),
-            metrics: Arc::default(),
-            lines: LogRateLimiter::default(),
-        };
+        let routes = axum::Router::new().route("/", axum::routing::get(page));
+        let gate = gate(routes, clients.handle().clone());
         let listener = node.block_on(TcpListener::bind("127.0.0.1:0")).unwrap();
         let mut client = std::net::TcpStream::connect(listener.local_addr().unwrap()).unwrap();
         node.spawn(gate.serve(listener));
