@@ -5,6 +5,8 @@ use std::path::{Path, PathBuf};
 use clap::error::ErrorKind;
 use clap::{CommandFactory, Parser, Subcommand};
 
+use crate::cluster::Verb;
+
 const EXAMPLES: &str = "\
 Examples:
   kvs-admin verify /var/lib/kvs
@@ -85,12 +87,28 @@ pub(crate) enum Action {
     },
     /// Administer a replicated store: members, leader, backups
     #[command(subcommand)]
-    Cluster(crate::cluster::Verb),
+    Cluster(Verb),
 }
 
 impl Arguments {
     /// Checks what clap can't check. Ends the process with exit code 2 if the arguments are invalid.
     pub(crate) fn check(&self) {
+        match &self.action {
+            Action::Restore { from, .. } if from.is_file() => misuse(format!(
+                "{} is a file: use `kvs-admin cluster restore` for the backup of a cluster, and `kvs-client import` for an export",
+                from.display()
+            )),
+            Action::Cluster(Verb::Restore { file, .. }) if file.is_dir() => misuse(format!(
+                "{} is a directory: use `kvs-admin restore` for the backup of a kvs-server",
+                file.display()
+            )),
+            Action::Backup { to, .. } | Action::Cluster(Verb::Backup { file: to, .. })
+                if to == Path::new("-") =>
+            {
+                misuse("a backup cannot be written to standard output: pass a path".to_owned())
+            }
+            _ => {}
+        }
         if let Action::Restore { from, dir } = &self.action
             && is_empty(from)
             && !is_empty(dir)

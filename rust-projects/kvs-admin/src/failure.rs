@@ -29,6 +29,11 @@ pub(crate) enum Failure {
         .0.display()
     )]
     NodeState(PathBuf),
+    #[error(
+        "{} is the data directory of a node: use `kvs-admin cluster backup` for a backup; to inspect a stopped node, pass the subdirectory `state` or `state-N` that contains files",
+        .0.display()
+    )]
+    NodeDir(PathBuf),
     #[error("cannot get a backup from the server at {addr}: {why}")]
     Server { addr: String, why: String },
     #[error("{} is in use by another process: stop it first, or pass the server's address with --addr", .0.display())]

@@ -70,6 +70,7 @@ fn backup(
 }
 
 fn verify(dir: &Path, json: bool) -> Result<ExitCode, Failure> {
+    require_data(dir)?;
     let mut line = Line::new("verify:");
     let found = kvs::verify(dir, &RealFs, &mut |at| line.show(at.done, at.total))?;
     drop(line);
@@ -157,6 +158,7 @@ fn require_owner_of_data(dir: &Path) -> Result<(), Failure> {
 pub(crate) fn require_data(dir: &Path) -> Result<(), Failure> {
     match data_file(dir)? {
         Some(_) => Ok(()),
+        None if dir.join("NODE").is_file() => Err(Failure::NodeDir(dir.to_owned())),
         None => Err(Failure::Io {
             op: "find a data directory in",
             path: dir.to_owned(),

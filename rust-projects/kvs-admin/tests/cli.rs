@@ -586,3 +586,31 @@ fn backup_with_control_characters_in_its_name_is_refused() {
     let output = run(&["verify", &data.path("backup")]);
     assert!(stderr(&output).contains("control char"), "{output:?}");
 }
+
+#[test]
+fn wrong_kind_of_path_is_answered_with_the_right_command() {
+    let data = data();
+    let (node, file, new) = (data.path(""), data.path("NODE"), data.path("new"));
+    fs::write(&file, "").unwrap();
+    let cases: [(&[&str], _); 5] = [
+        (&["verify", &node], "subdirectory `state`"),
+        (&["stats", &node], "subdirectory `state`"),
+        (&["restore", &file, &new], "`kvs-admin cluster restore`"),
+        (
+            &[
+                "cluster",
+                "restore",
+                &data.dir,
+                "--id=1",
+                "--data-dir",
+                &new,
+            ],
+            "`kvs-admin restore`",
+        ),
+        (&["cluster", "backup", "-"], "standard output"),
+    ];
+    for (args, advice) in cases {
+        let message = stderr(&run(args));
+        assert!(message.contains(advice), "{message}");
+    }
+}
