@@ -138,7 +138,7 @@ pub fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// The runtime for the requests of TiKV clients. A few large requests can keep its threads busy for longer than an election timeout.
+/// The runtime for the requests of TiKV clients, and for the TLS handshakes of all clients. A few large requests can keep its threads busy for longer than an election timeout.
 struct TikvRuntime {
     handle: Handle,
     owned: Option<Runtime>,
@@ -225,7 +225,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     };
     let mut ended = tokio::task::spawn_blocking(|| supervisor.run());
     let (state, node, dir) = (shared.clone(), inbox.clone(), config.data_dir);
-    let clients = redis::serve(listener, state, node, guard, connections.clients, limits);
+    let (max, handshakes) = (connections.clients, tikv.handle.clone());
+    let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
     services.spawn(clients);
     services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.

@@ -68,17 +68,21 @@ impl Open {
     /// Finds the IP address with the most pending connections, and closes the oldest of them. So a flood from one machine closes only its own connections.
     ///
     /// Looks only at the older half of the connections. So a new connection has time for its handshake, even if a flood comes from the same address.
+    /// Repeats this for a 64th of the connections, because a search for each new connection would be slower than a flood.
     fn make_room(&mut self) {
-        let mut by_address = BTreeMap::<IpAddr, (usize, Reverse<usize>)>::new();
+        let mut by_address = BTreeMap::<IpAddr, usize>::new();
         let older = &self.pending[..self.pending.len().div_ceil(2)];
-        for (index, connection) in older.iter().enumerate() {
-            let (count, _) = by_address
-                .entry(connection.from.ip())
-                .or_insert((0, Reverse(index)));
+        let mut ranked = Vec::new();
+        for (index, connection) in older.iter().enumerate().rev() {
+            let count = by_address.entry(connection.from.ip()).or_default();
             *count += 1;
+            ranked.push((Reverse(*count), index));
         }
-        if let Some((_, Reverse(oldest))) = by_address.into_values().max() {
-            self.pending.remove(oldest).close();
+        ranked.sort_unstable();
+        ranked.truncate(self.pending.len().div_ceil(64));
+        ranked.sort_unstable_by_key(|&(_, index)| Reverse(index));
+        for (_, index) in ranked {
+            self.pending.remove(index).close();
         }
     }
 }
@@ -483,6 +487,15 @@ pub(crate) mod tests {
         let flood = connect(&table, 2, 40).await;
         assert_eq!(still_open(&slow), [0]);
         assert_eq!(still_open(&flood), [37, 38, 39]);
+    }
+
+    #[tokio::test]
+    async fn large_table_closes_several_connections_of_a_flood_at_once() {
+        let table = Table::new(130);
+        let slow = connect(&table, 1, 2).await;
+        let flood = connect(&table, 2, 129).await;
+        assert_eq!(still_open(&slow), [0, 1]);
+        assert_eq!(still_open(&flood), Vec::from_iter(3..129));
     }
 
     #[tokio::test]

@@ -9,6 +9,8 @@ use std::time::{Duration, Instant};
 
 use resp_server::Turns;
 use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 use tonic::{Code, Status};
@@ -19,16 +21,23 @@ const LINE_PAUSE: Duration = Duration::from_secs(10);
 /// Maximum number of different log lines per [`LINE_PAUSE`].
 const MAX_LINES: usize = 16;
 
-/// Performs the TLS handshake as the server. A signature can take milliseconds, so the handshakes of one port wait in the queue `turns`.
+/// Performs the TLS handshake as the server, on `runtime`. A signature can take milliseconds, so handshakes wait in the queue `turns`. Those
+/// of strangers must not use the runtime of the node, where they would slow down the task that accepts the connections of members.
 ///
 /// # Errors
 /// The client has no valid certificate, does not speak TLS, or takes longer than [`HANDSHAKE_TIMEOUT`].
-pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin>(
+pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
     acceptor: TlsAcceptor,
     stream: S,
     turns: Turns,
+    runtime: Handle,
 ) -> io::Result<TlsStream<S>> {
-    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, turns.run(acceptor.accept(stream))).await;
+    // Dropping the set aborts the task.
+    let mut task = JoinSet::new();
+    let steps = async move { turns.run(acceptor.accept(stream)).await };
+    task.spawn_on(steps, &runtime);
+    let ended = async { task.join_next().await.expect("the set has a task")? };
+    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, ended).await;
     shaken.unwrap_or_else(|_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
@@ -129,7 +138,12 @@ mod tests {
         for _ in 0..50 {
             let (client, server) = tokio::io::duplex(1024);
             let acceptor = super::super::anonymous_tls::ACCEPTOR.clone();
-            handshakes.push(tokio::spawn(handshake(acceptor, server, turns.clone())));
+            handshakes.push(tokio::spawn(handshake(
+                acceptor,
+                server,
+                turns.clone(),
+                Handle::current(),
+            )));
             clients.push(client);
         }
         for _ in 0..100 {

@@ -169,18 +169,11 @@ impl Gate {
         if hello[0] != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        // Handshakes of strangers must not slow down the task that accepts connections, because members wait for it too.
         let (turns, runtime) = match self.authenticator.has_priority(&hello) {
             true => (turns.members, Handle::current()),
             false => (turns.strangers, self.client_runtime.clone()),
         };
-        // Dropping the set aborts the task.
-        let mut task = JoinSet::new();
-        task.spawn_on(
-            handshake::handshake(credentials.acceptor(), socket, turns),
-            &runtime,
-        );
-        let stream = task.join_next().await?.ok()?;
+        let stream = handshake::handshake(credentials.acceptor(), socket, turns, runtime).await;
         let mut stream = stream
             .inspect_err(|error| handshake::refused(connection.from, error, &self.lines))
             .ok()?;

@@ -50,7 +50,7 @@ const MAX_TRANSACTION_BYTES: usize = 32 << 20;
 /// Maximum number of WATCH commands before one transaction.
 const MAX_WATCHES: usize = 4096;
 
-/// Accepts and serves Redis clients.
+/// Accepts and serves Redis clients. Their TLS handshakes run on the runtime `handshakes`.
 pub(crate) async fn serve(
     listener: TcpListener,
     shared: Shared,
@@ -58,6 +58,7 @@ pub(crate) async fn serve(
     guard: Guard,
     max_connections: usize,
     options: ClientOptions,
+    handshakes: tokio::runtime::Handle,
 ) {
     let config = resp_server::Config {
         max_connections,
@@ -83,7 +84,9 @@ pub(crate) async fn serve(
         }
         Some(acceptor) => {
             let turns = Turns::default();
-            let encrypted = move |socket| handshake(acceptor.clone(), socket, turns.clone());
+            let encrypted = move |socket| {
+                handshake(acceptor.clone(), socket, turns.clone(), handshakes.clone())
+            };
             resp_server::serve(listener, clients, encrypted, handler, pending()).await;
         }
     }
@@ -670,6 +673,7 @@ mod tests {
             guard,
             10,
             ClientOptions::default(),
+            tokio::runtime::Handle::current(),
         ));
         addr
     }
