@@ -269,8 +269,11 @@ impl<'a> Command<'a> {
         matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
     }
 
-    /// Returns true for the write commands that do more than remove keys, rename them or change their expiry.
+    /// Returns true for the write commands that do more than remove keys, change their expiry, or give them a name that is not longer.
     fn adds_data(&self) -> bool {
+        if matches!(self.name(), "RENAME" | "RENAMENX") {
+            return self.args[2].len() > self.args[1].len();
+        }
         self.flow() == CommandKind::Write
             && !matches!(
                 self.name(),
@@ -286,8 +289,6 @@ impl<'a> Command<'a> {
                     | "PERSIST"
                     | "PEXPIRE"
                     | "PEXPIREAT"
-                    | "RENAME"
-                    | "RENAMENX"
                     | "UNLINK"
             )
     }

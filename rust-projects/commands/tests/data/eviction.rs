@@ -54,11 +54,14 @@ fn noeviction_refuses_growth_until_a_key_is_deleted() {
         "INCR n",
         "COPY a e",
         "SETBIT a 1 1",
+        "RENAME a longer",
+        "RENAMENX a longer",
     ] {
         assert!(is_out_of_memory(&run(store, line)), "{line}");
     }
     assert_eq!(run(store, "EXPIRE b 9"), Reply::Integer(1));
-    assert_eq!(run(store, "DEL a, SET e 1, KEYS *"), keys("b c d e"));
+    assert_eq!(run(store, "RENAME a f"), Reply::OK);
+    assert_eq!(run(store, "DEL f, SET e 1, KEYS *"), keys("b c d e"));
 }
 
 #[test]
