@@ -126,6 +126,8 @@ impl Watched {
                 pages.health = Err("this node does not answer reads in time: it is behind the leader, or overloaded".to_owned());
             }
         }
+        // If the report came at once, no other task has run. Pipelined requests would then render one page each, without a pause.
+        tokio::task::yield_now().await;
         *latest = Some((Instant::now(), pages.clone()));
         pages
     }
@@ -263,6 +265,20 @@ mod tests {
     async fn simultaneous_requests_share_one_report() {
         let (status, why) = health_without_reads(Role::Leader).await;
         assert_eq!(status, StatusCode::OK, "{why}");
+    }
+
+    #[tokio::test]
+    async fn requests_share_a_page_that_needs_no_waiting() {
+        let (inbox, _incoming) = NodeHandle::new();
+        let watched = Watched {
+            inbox,
+            max_silence: Duration::ZERO,
+            patience: PATIENCE,
+            open: Mutex::new(None),
+            latest: Mutex::new(None),
+        };
+        let (first, second) = tokio::join!(watched.pages(), watched.pages());
+        assert_eq!(first.metrics.as_ptr(), second.metrics.as_ptr());
     }
 
     #[tokio::test]
