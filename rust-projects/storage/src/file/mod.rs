@@ -106,7 +106,7 @@ pub struct DiskSpace {
 
 /// A tree of directories and files.
 pub trait FileSystem: Send + Sync + fmt::Debug + 'static {
-    /// Creates an empty file for reading and writing; an existing one is replaced. Only the owner can open a new file.
+    /// Creates an empty file for reading and writing; an existing one is truncated. Only the owner can open a new file.
     ///
     /// # Errors
     /// I/O errors; [`crate::Error::DiskFull`].

@@ -152,7 +152,8 @@ impl File for RealFile {
     }
 }
 
-/// Opens a file for reading and writing. With `create`, creates the file or replaces an existing one.
+/// Opens a file for reading and writing. With `create`, creates the file or empties an existing one, but replaces a
+/// link or a file of another user.
 fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
     let op = if create { "create" } else { "open" };
     let mut options = fs::OpenOptions::new();
@@ -161,10 +162,18 @@ fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
         .write(true)
         .mode(0o600)
         .create_new(create);
-    let file = options.open(path).or_else(|error| match error.kind() {
-        // Do not write to the existing file: it may be a link, or other users may be able to read it.
-        io::ErrorKind::AlreadyExists => fs::remove_file(path).and_then(|()| options.open(path)),
-        _ => Err(error),
+    let file = options.open(path).or_else(|error| {
+        if error.kind() != io::ErrorKind::AlreadyExists {
+            return Err(error);
+        }
+        let found = path.symlink_metadata()?;
+        if found.is_file() && found.uid() == rustix::process::geteuid().as_raw() {
+            // Do not remove the file: its name must exist at all times, also after a crash and on a full disk.
+            options.create_new(false).truncate(true);
+        } else {
+            fs::remove_file(path)?;
+        }
+        options.open(path)
     });
     Ok(Arc::new(RealFile {
         file: file.map_err(|source| Error::io(op, path, source))?,
@@ -337,6 +346,15 @@ impl FileSystem for RealFs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn creating_an_existing_file_empties_it_in_place() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(file.path(), "old").unwrap();
+        RealFs.create(file.path()).unwrap();
+        let metadata = file.as_file().metadata().unwrap();
+        assert_eq!((metadata.len(), metadata.nlink()), (0, 1));
+    }
 
     #[test]
     fn new_files_are_not_written_through_links() {
