@@ -1,11 +1,11 @@
-//! Compiles Lua with the hash functions of `src/table_hash.h`.
+//! Compiles Lua with the changes in `src/lua_changes.h`.
 
 use std::env;
 
 fn main() {
-    println!("cargo:rerun-if-changed=src/table_hash.h");
+    println!("cargo:rerun-if-changed=src/lua_changes.h");
     let flags = env::var("CFLAGS").unwrap_or_default();
-    let flags = format!("{flags} -Isrc -DLUA_USER_H=<table_hash.h>");
+    let flags = format!("{flags} -Isrc -DLUA_USER_H=<lua_changes.h>");
     // SAFETY: this program has only one thread.
     unsafe { env::set_var("CFLAGS", flags) };
     let lua = lua_src::Build::new().build(lua_src::Lua51);

@@ -18,7 +18,7 @@
 //!
 //! - `cache` stores the scripts for EVALSHA.
 //! - `sandbox` runs a script. `sandbox.lua` lists all functions that a script can call, and `limits` stops it.
-//! - `table_hash.h` keeps a script from choosing keys that collide in Lua's hash tables.
+//! - `lua_changes.h` limits the time of Lua's own operations: table lookups and garbage collection.
 //! - `calls` executes the Redis commands of a script, and `convert` converts between replies and Lua values.
 //! - `pattern` replaces Lua's pattern matching, which cannot be interrupted. `json` is `cjson.decode`, and `bit` is the library `bit`.
 

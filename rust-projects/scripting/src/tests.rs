@@ -137,6 +137,20 @@ fn script_cannot_choose_keys_that_collide_in_a_large_table() {
 }
 
 #[test]
+fn garbage_collector_reads_only_the_start_of_a_long_mode() {
+    let store = Store::new(stopped_clock);
+    let is_collected = |mode: &str| {
+        store.eval(&format!(
+            "local weak = setmetatable({{ {{}} }}, {{ __mode = '{mode}' }})
+            for _ = 1, 100000 do local garbage = {{}} end
+            return weak[1] and 0 or 1"
+        ))
+    };
+    assert_eq!(is_collected("kv"), ":1");
+    assert_eq!(is_collected("........v"), ":0");
+}
+
+#[test]
 fn json_numbers_are_rounded_to_the_nearest_value() {
     let code = r#"local text = '10.112345678901234567890'
         local list = cjson.decode([[ [{"1\"2\\": -3}, true, 4e0, ]] .. text .. ']')

@@ -1,10 +1,17 @@
-/* Makes Lua's hash tables depend on a random secret, so that a script cannot choose keys that collide. lua.h includes this file as LUA_USER_H.
- *
- * The time limit cannot interrupt one Lua operation. With Lua's own hash functions, two kinds of operations can take minutes:
+/* Changes Lua 5.1.5 so that none of its operations takes minutes: the time limit cannot interrupt one. lua.h includes this file as LUA_USER_H. */
+
+/* The garbage collector searches `__mode` for 'k' and 'v' once per table, and a script can make this string megabytes long. Search only the first
+ * eight bytes. */
+#ifdef lgc_c
+#undef strchr
+#define strchr(mode, letter) memchr(mode, letter, strnlen(mode, 8))
+#endif
+
+/* Hash tables depend on a random secret, so that a script cannot choose keys that collide. Otherwise two kinds of operations could be slow:
  * - A resize inserts all keys of a table again. A script can choose keys that collide only at the new size.
  * - table.concat and the compiler look up many short strings in the table of all strings.
  *
- * The macros below replace expressions in ltable.c and lstring.c of Lua 5.1.5, and use the local variables there.
+ * The macros below replace expressions in ltable.c and lstring.c, and use the local variables there.
  */
 #if defined(ltable_c) || defined(lstring_c)
 
