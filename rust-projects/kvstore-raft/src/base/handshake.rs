@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::task::Poll;
 use std::time::{Duration, Instant};
 
-use resp_server::Turns;
+use resp_server::{Throttled, Turns};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::runtime::Handle;
 use tokio::task::JoinSet;
@@ -31,19 +32,38 @@ pub(crate) async fn handshake<S: AsyncRead + AsyncWrite + Unpin + Send + 'static
     stream: S,
     turns: Turns,
     runtime: Handle,
-) -> io::Result<TlsStream<S>> {
-    // Dropping the set aborts the task.
-    let mut task = JoinSet::new();
-    let steps = async move { turns.run(acceptor.accept(stream)).await };
-    task.spawn_on(steps, &runtime);
-    let ended = async { task.join_next().await.expect("the set has a task")? };
-    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, ended).await;
-    shaken.unwrap_or_else(|_| {
+) -> io::Result<TlsStream<Throttled<S>>> {
+    let steps = async move { turns.run(acceptor.accept(Throttled::new(stream))).await };
+    let shaken = tokio::time::timeout(HANDSHAKE_TIMEOUT, run_on(&runtime, steps)).await;
+    let mut stream = shaken.unwrap_or_else(|_| {
         Err(io::Error::new(
             io::ErrorKind::TimedOut,
             "the handshake took longer than five seconds",
         ))
-    })
+    })?;
+    stream.get_mut().0.lift();
+    Ok(stream)
+}
+
+/// Runs `work` on `runtime`. Dropping the returned future drops `work` at once, even if `runtime` is busy. Otherwise the sockets of closed
+/// connections could use up the file descriptors.
+async fn run_on<T: Send + 'static>(
+    runtime: &Handle,
+    work: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
+    let work = Arc::new(Mutex::new(Box::pin(work)));
+    let weak = Arc::downgrade(&work);
+    let steps = std::future::poll_fn(move |context| {
+        let Some(work) = weak.upgrade() else {
+            return Poll::Pending;
+        };
+        let mut work = work.lock().unwrap_or_else(PoisonError::into_inner);
+        work.as_mut().poll(context)
+    });
+    // Dropping the set aborts the task.
+    let mut task = JoinSet::new();
+    task.spawn_on(steps, runtime);
+    task.join_next().await.expect("the set has a task")?
 }
 
 /// Logs why the TLS handshake with the node or client at `from` failed, unless `lines` shows that the same line was logged recently.
@@ -156,6 +176,21 @@ mod tests {
             let ended = handshakes.extract_if(.., |task| task.is_finished()).count();
             assert!(ended <= 16, "{ended}");
         }
+    }
+
+    #[test]
+    fn cancelled_work_is_dropped_although_its_runtime_is_busy() {
+        // No thread runs this runtime.
+        let busy = tokio::runtime::Builder::new_current_thread()
+            .build()
+            .unwrap();
+        let socket = Arc::new(());
+        let owned = Arc::clone(&socket);
+        let mut work = Box::pin(run_on(busy.handle(), async move { Ok(owned) }));
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        assert!(work.as_mut().poll(&mut context).is_pending());
+        drop(work);
+        assert_eq!(Arc::strong_count(&socket), 1);
     }
 
     #[test]
