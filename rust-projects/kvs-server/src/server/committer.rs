@@ -4,14 +4,15 @@
 //! commit covers all of them (group commit). Under the other policies, a commit only passes bytes to the operating system. This is cheaper than
 //! waking a thread, so the connection does it itself.
 //!
-//! Waking a task from a thread outside the runtime costs a system call. So the thread wakes a single task, [`Committer::relay`], which wakes all
-//! waiting connections from within the runtime.
+//! Waking a task from a thread outside the runtime costs a system call. So the thread wakes a single task, [`Committer::relay`], which wakes the
+//! connections of this commit from within the runtime.
 //!
 //! A failed commit is final. Connections that wait for it get [`OutcomeUnknown`], and there is no retry.
 
-use std::pin::pin;
-use std::sync::Arc;
+use std::future::poll_fn;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::Instant;
 
@@ -31,8 +32,10 @@ pub(crate) struct Committer {
     engine: Arc<dyn Durability>,
     /// Notifies [`Committer::relay`] of the end of a commit.
     committed: Notify,
-    /// Notifies the connections that wait for a commit.
-    progress: Notify,
+    /// Notifies [`Committer::relay`] that a connection has begun to wait.
+    wanted: Notify,
+    /// The connections that wait for a commit, each with the position that it needs.
+    waiting: Mutex<Vec<(Seq, Waker)>>,
     failed: AtomicBool,
     requested: AtomicBool,
     stopping: AtomicBool,
@@ -53,7 +56,8 @@ impl Committer {
     ) -> std::io::Result<(Arc<Self>, Option<JoinHandle<()>>)> {
         let mut committer = Self {
             committed: Notify::new(),
-            progress: Notify::new(),
+            wanted: Notify::new(),
+            waiting: Mutex::default(),
             failed: AtomicBool::new(false),
             requested: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
@@ -100,7 +104,12 @@ impl Committer {
         self.engine.acknowledged() >= position
     }
 
-    /// Waits until all changes up to `position` are as durable as the sync policy promises.
+    fn waiting(&self) -> MutexGuard<'_, Vec<(Seq, Waker)>> {
+        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Waits until all changes up to `position` are as durable as the sync policy promises. Other connections execute their pending requests
+    /// first, so that one commit covers all of them.
     ///
     /// # Errors
     /// [`OutcomeUnknown`] if the commit failed.
@@ -109,30 +118,49 @@ impl Committer {
             return Ok(());
         }
         if self.thread.is_none() {
-            return self.commit();
+            tokio::task::yield_now().await;
+            return match self.has_acknowledged(position) {
+                true => Ok(()),
+                false => self.commit(),
+            };
         }
-        self.request();
-        let mut progress = pin!(self.progress.notified());
-        loop {
-            // Register for notifications before the check, so that a commit that ends in between is not missed.
-            progress.as_mut().enable();
+        self.wanted.notify_one();
+        poll_fn(|context| {
+            // Lock before the checks, so that a commit that ends in between is not missed.
+            let mut waiting = self.waiting();
             if self.has_acknowledged(position) {
-                return Ok(());
+                return Poll::Ready(Ok(()));
             }
             if self.has_failed() {
-                return Err(self.unknown());
+                return Poll::Ready(Err(self.unknown()));
             }
-            progress.as_mut().await;
-            progress.set(self.progress.notified());
-        }
+            waiting.push((position, context.waker().clone()));
+            Poll::Pending
+        })
+        .await
     }
 
-    /// Wakes the waiting connections after each commit, until the runtime ends. This task must run: otherwise connections wait forever.
+    /// Requests the commits that connections wait for, and wakes the connections after each commit. This task must run until the runtime ends:
+    /// otherwise connections wait forever.
     pub(crate) async fn relay(self: Arc<Self>) {
-        loop {
-            self.committed.notified().await;
-            self.progress.notify_waiters();
-        }
+        let request = async {
+            loop {
+                self.wanted.notified().await;
+                tokio::task::yield_now().await;
+                self.request();
+            }
+        };
+        let wake = async {
+            loop {
+                self.committed.notified().await;
+                let mut waiting = self.waiting();
+                let (acknowledged, has_failed) = (self.engine.acknowledged(), self.has_failed());
+                let ended =
+                    waiting.extract_if(.., |(position, _)| has_failed || *position <= acknowledged);
+                ended.for_each(|(_, waker)| waker.wake());
+            }
+        };
+        tokio::join!(request, wake);
     }
 
     /// Starts to make the applied changes durable, without waiting for the result.

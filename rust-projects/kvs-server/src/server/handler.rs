@@ -151,9 +151,8 @@ impl Handler for ClientHandler {
             queue.admit_others(turn, executed.duration).await;
         } else {
             drop(turn);
-            // Let other connections execute their pending requests first. One commit then covers all of them, and a client with many pipelined
-            // connections is woken once for many replies.
-            if executed.requests > 1 || !committer.has_acknowledged(executed.position) {
+            // With this pause, a client with many pipelined connections is woken once for many replies.
+            if executed.requests > 1 && committer.has_acknowledged(executed.position) {
                 tokio::task::yield_now().await;
             }
         }

@@ -236,7 +236,7 @@ impl EngineInner {
     /// Returns the segments to compact now. These are the segments without live records and, if the share of garbage in
     /// the whole store is too high, also segments with at least [`LEAST_GARBAGE`] percent of garbage. If disk space is
     /// scarce, or the garbage takes too much memory, less garbage is enough.
-    fn victims(&self) -> Vec<Arc<Segment>> {
+    pub(super) fn victims(&self) -> Vec<Arc<Segment>> {
         let active = lock(&self.writer).active.id();
         let oldest = self.snapshots.oldest();
         let all = self.segments.all();

@@ -1,6 +1,6 @@
 //! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the disk-space reserve.
 
-use std::cell::Cell;
+use std::cell::{Cell, LazyCell};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -233,6 +233,7 @@ impl EngineInner {
 
     fn write_hints(&self, pace: super::compaction::Pace<'_>) -> Result<()> {
         let active = lock(&self.writer).active.id();
+        let victims = LazyCell::new(|| self.victims());
         for segment in self.segments.all().iter() {
             // Hint files are optional, so they wait until the disk has enough free space again.
             if !self.reserve.is_held() {
@@ -240,7 +241,8 @@ impl EngineInner {
             }
             let hinted = segment.hinted.load(Ordering::Relaxed);
             if !hinted && segment.is_sealed() && segment.id() != active {
-                if segment.is_damaged() {
+                // A segment that is compacted next needs no hint file.
+                if segment.is_damaged() || victims.iter().any(|next| next.id() == segment.id()) {
                     continue;
                 }
                 if !pace(0) {
