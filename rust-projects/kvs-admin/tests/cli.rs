@@ -302,6 +302,20 @@ fn failed_copy_into_an_existing_directory_can_be_repeated() {
 }
 
 #[test]
+fn existing_target_is_closed_to_other_users() {
+    use std::os::unix::fs::PermissionsExt;
+    let data = data();
+    let backup = data.path("backup");
+    fs::create_dir(&backup).unwrap();
+    fs::set_permissions(&backup, fs::Permissions::from_mode(0o777)).unwrap();
+    assert_code(&run(&["backup", &data.dir, &backup]), 0);
+    assert_eq!(
+        fs::metadata(&backup).unwrap().permissions().mode() & 0o777,
+        0o700
+    );
+}
+
+#[test]
 fn engine_refuses_the_target_of_an_interrupted_restore() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("copy.partial")).unwrap();

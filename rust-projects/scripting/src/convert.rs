@@ -96,16 +96,9 @@ impl ReplyBuilder<'_> {
             return Ok(Reply::Double(number));
         }
         if let Value::String(digits) = table.raw_get("big_number")? {
-            let blank = |&byte| {
-                if matches!(byte, b'\r' | b'\n') {
-                    b' '
-                } else {
-                    byte
-                }
-            };
-            return Ok(Reply::BigNumber(
-                digits.as_bytes().iter().map(blank).collect(),
-            ));
+            return Ok(Reply::big_number(Bytes::copy_from_slice(
+                &digits.as_bytes(),
+            )));
         }
         if let Value::Table(verbatim) = table.raw_get("verbatim_string")?
             && let Value::String(name) = verbatim.raw_get("format")?

@@ -28,8 +28,7 @@ impl Store {
         }
     }
 
-    /// Returns the reply in RESP2, with spaces for line breaks.
-    fn send(&self, args: &[impl AsRef<[u8]>]) -> String {
+    fn execute(&self, args: &[impl AsRef<[u8]>]) -> Reply {
         let args: Vec<_> = args
             .iter()
             .map(|arg| Bytes::copy_from_slice(arg.as_ref()))
@@ -45,10 +44,16 @@ impl Store {
             is_full: false,
             local: &LocalState::default(),
         };
-        let (mut batch, mut text) = (Batch::new(), Vec::new());
+        let mut batch = Batch::new();
         let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
-        reply.unwrap().encode(Protocol::Resp2, &mut text);
         self.engine.write(&batch).unwrap();
+        reply.unwrap()
+    }
+
+    /// Returns the reply in RESP2, with spaces for line breaks.
+    fn send(&self, args: &[impl AsRef<[u8]>]) -> String {
+        let mut text = Vec::new();
+        self.execute(args).encode(Protocol::Resp2, &mut text);
         String::from_utf8_lossy(&text)
             .trim_end()
             .replace("\r\n", " ")
@@ -148,6 +153,13 @@ fn garbage_collector_reads_only_the_start_of_a_long_mode() {
     };
     assert_eq!(is_collected("kv"), ":1");
     assert_eq!(is_collected("........v"), ":0");
+}
+
+#[test]
+fn invalid_big_number_becomes_a_string() {
+    // The other nodes of a cluster must be able to parse the reply in RESP3.
+    let reply = Store::new(stopped_clock).execute(&["EVAL", "return {big_number = 'x'}", "0"]);
+    assert_eq!(reply, Reply::Bulk("x".into()));
 }
 
 #[test]

@@ -67,6 +67,15 @@ pub enum Reply {
 }
 
 impl Reply {
+    /// Returns `text` as a big number if it is a decimal integer, and otherwise as a byte string.
+    pub fn big_number(text: Bytes) -> Self {
+        let digits = text.strip_prefix(b"-").unwrap_or(&text);
+        match !digits.is_empty() && digits.iter().all(u8::is_ascii_digit) {
+            true => Self::BigNumber(text),
+            false => Self::Bulk(text),
+        }
+    }
+
     /// The status `OK`.
     pub const OK: Self = Self::Simple(Cow::Borrowed("OK"));
 

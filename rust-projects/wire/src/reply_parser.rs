@@ -425,13 +425,10 @@ fn line_value(kind: u8, line: &Bytes) -> Result<Reply, ReplyError> {
             b"f" => Ok(Reply::Boolean(false)),
             _ => Err(ReplyError::InvalidValue("boolean")),
         },
-        b'(' => {
-            let digits = line.strip_prefix(b"-").unwrap_or(line);
-            if digits.is_empty() || !digits.iter().all(u8::is_ascii_digit) {
-                return Err(ReplyError::InvalidValue("big number"));
-            }
-            Ok(Reply::BigNumber(line.clone()))
-        }
+        b'(' => match Reply::big_number(line.clone()) {
+            number @ Reply::BigNumber(_) => Ok(number),
+            _ => Err(ReplyError::InvalidValue("big number")),
+        },
         _ if line.is_empty() => Ok(Reply::Null),
         _ => Err(ReplyError::InvalidValue("null")),
     }

@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use super::{DirLock, FileSystem, RealFs};
@@ -43,7 +43,7 @@ pub struct PartialDir {
 }
 
 impl PartialDir {
-    /// Creates the temporary directory for `target`, which must be empty or not exist.
+    /// Creates the temporary directory for `target`, which must be empty or not exist. Only its owner gets access.
     ///
     /// # Errors
     /// The target is not empty or is in use; the temporary directory exists; I/O errors.
@@ -61,6 +61,8 @@ impl PartialDir {
         }
         if exists {
             require_empty(&target)?;
+            // Other users must not replace the files. This fails for a mount point of another user, who then decides on access.
+            let _ = fs::set_permissions(&target, fs::Permissions::from_mode(0o700));
         }
         let lock = exists.then(|| RealFs.lock_dir(&target)).transpose()?;
         RealFs.create_dir_all(parent(&path))?;
