@@ -253,6 +253,19 @@ fn token_can_be_changed_node_by_node() {
 }
 
 #[test]
+fn program_with_another_token_does_not_stop_an_initial_member() {
+    let place = place(2, 2);
+    let file = place.path().join("other");
+    private_file(&file, &"x".repeat(32));
+    let mut stranger = place.found_with(2, &[format!("--token-file={}", file.display())]);
+    let _first = place.start(1);
+    place.logs(1, "has another token");
+    stranger.kill();
+    let _second = place.start(2);
+    assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);
+}
+
+#[test]
 fn new_cluster_needs_a_long_token() {
     let place = place(2, 2);
     let file = place.path().join("short");

@@ -85,10 +85,15 @@ impl Bootstrap {
             request.set_timeout(TIMEOUT);
             match client.found(request).await {
                 Ok(answer) => return Ok(answer.into_inner()),
+                // Any program on that port can give this answer, so it must not stop this node.
                 Err(status) if ProofError::of(&status) == Some(ProofError::WrongToken) => {
-                    return Err(BootstrapError::Refused(format!(
-                        "node {peer} has another token: start all initial members with the same --token-file"
-                    )));
+                    if lines.lets_through("token") {
+                        tracing::warn!(
+                            peer,
+                            address,
+                            "the program at this address has another token: start all initial members with the same --token-file"
+                        );
+                    }
                 }
                 Err(status) if is_final(&status) => {
                     return Err(BootstrapError::Refused(status.message().to_owned()));
