@@ -24,6 +24,8 @@ const GROUP_BYTES: usize = 1 << 20;
 const FETCH_REQUEST_BYTES: usize = 32 << 10;
 /// Maximum length of a line in an import, in bytes. The largest key and value in base64 need less.
 const MAX_LINE_BYTES: u64 = 1 << 30;
+/// The bytes with which some programs on Windows begin a UTF-8 file.
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// Returns the failure of an operation on a file; `action` is a verb.
 fn file_error(action: &str, path: &Path, error: &io::Error) -> Failure {
@@ -106,6 +108,10 @@ impl<'a> Lines<'a> {
             if read as u64 == MAX_LINE_BYTES {
                 let message = format!("line {} is too long", self.number);
                 return Err(read_error(io::Error::other(message)));
+            }
+            // Files that were joined with `cat` can have a mark at the start of any line.
+            if self.line.starts_with(BYTE_ORDER_MARK) {
+                self.line.drain(..BYTE_ORDER_MARK.len());
             }
             if !self.line.iter().all(u8::is_ascii_whitespace) {
                 return Ok(Some(&self.line));

@@ -61,6 +61,17 @@ fn line(key: &str) -> String {
 }
 
 #[test]
+fn import_skips_byte_order_marks() {
+    let (server, dir) = Server::in_memory(&[]);
+    let file = dir.path().join("pairs.jsonl");
+    let parts = [line("a"), "\r\n".to_owned(), line("b")];
+    fs::write(&file, parts.map(|part| format!("\u{feff}{part}")).concat()).unwrap();
+    let import = client(&server, &["import", file.to_str().unwrap()]);
+    assert!(import.status.success(), "{}", stderr(&import));
+    assert_eq!(server.keys(), 2);
+}
+
+#[test]
 fn import_says_which_line_cannot_be_stored() {
     let without_value = line("a") + "\n{\"key\":\"b\"}\n";
     let with_long_key = line("a") + &line(&"k".repeat(70_000)) + &line("c");
