@@ -78,6 +78,11 @@ pub enum MembershipError {
         /// Number of these voters from which the leader has heard within the last election timeout, and which lack at most [`MAX_PROMOTION_LAG`] entries.
         responding: usize,
     },
+    /// A cluster needs at least one voter.
+    #[error(
+        "node {0} is the only voting member and cannot be removed; promote another node first, or stop node {0} to end the cluster"
+    )]
+    OnlyVoter(NodeId),
     /// Leadership stays where it is, because no other voter is ready to take over.
     #[error("no other voting node can be reached")]
     NobodyElse,
@@ -276,6 +281,9 @@ impl Replica {
     fn removal(&self, node: NodeId, round: u64) -> Result<Input, MembershipError> {
         let (mut voters, mut learners) = self.members();
         if voters.remove(&node) {
+            if voters.is_empty() {
+                return Err(MembershipError::OnlyVoter(node));
+            }
             self.check_majority(&voters, round)?;
         } else if !learners.remove(&node) {
             return Err(MembershipError::NotAMember(node));

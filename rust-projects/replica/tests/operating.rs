@@ -119,6 +119,14 @@ fn server_removed_before_it_registers_cannot_be_added_again() {
 }
 
 #[test]
+fn only_voter_cannot_be_removed() {
+    assert_eq!(
+        founded_by(1).order(Order::Remove(1)),
+        Answer::MembershipError(MembershipError::OnlyVoter(1))
+    );
+}
+
+#[test]
 fn membership_change_needs_a_responding_majority() {
     let no_majority = Answer::MembershipError(MembershipError::NoMajority {
         voters: 2,
