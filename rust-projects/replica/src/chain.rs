@@ -1,5 +1,7 @@
 //! A hash of all changes to the state so far. Servers compare their hashes to detect that their data differs.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 use raft::LogId;
 use storage::Op;
@@ -17,7 +19,13 @@ pub(crate) fn chain(before: u64, id: LogId, changes: &[Op]) -> u64 {
             match change {
                 Op::Put { key, value } => update(hasher, b"p", &[key, value]),
                 Op::Delete { key } => update(hasher, b"d", &[key]),
-                Op::DeleteRange { range } => hasher.update(format!("{range:?}").as_bytes()),
+                Op::DeleteRange { range } => {
+                    hasher.update(b"KeyRange { start: ");
+                    update_bound(hasher, &range.start);
+                    hasher.update(b", end: ");
+                    update_bound(hasher, &range.end);
+                    hasher.update(b" }");
+                }
             }
         }
     }
@@ -29,5 +37,43 @@ fn update(hasher: &mut crc32fast::Hasher, kind: &[u8], parts: &[&Bytes]) {
     for part in parts {
         hasher.update(&(part.len() as u64).to_le_bytes());
         hasher.update(part);
+    }
+}
+
+/// Adds one end of a range, as the text that release 0.1 uses. That release takes it from `Debug`, whose output may change with any library.
+fn update_bound(hasher: &mut crc32fast::Hasher, bound: &Bound<Bytes>) {
+    let (kind, key) = match bound {
+        Bound::Included(key) => (b"Included(b\"", key),
+        Bound::Excluded(key) => (b"Excluded(b\"", key),
+        Bound::Unbounded => return hasher.update(b"Unbounded"),
+    };
+    hasher.update(kind);
+    for &byte in key {
+        match byte {
+            0 => hasher.update(br"\0"),
+            b'\t' => hasher.update(br"\t"),
+            b'\n' => hasher.update(br"\n"),
+            b'\r' => hasher.update(br"\r"),
+            b'"' | b'\\' => hasher.update(&[b'\\', byte]),
+            b' '..=b'~' => hasher.update(&[byte]),
+            _ => hasher.update(format!("\\x{byte:02x}").as_bytes()),
+        }
+    }
+    hasher.update(b"\")");
+}
+
+#[cfg(test)]
+mod tests {
+    use storage::KeyRange;
+
+    use super::*;
+
+    #[test]
+    fn range_deletions_have_the_hash_of_release_0_1() {
+        let key: Bytes = (0..=u8::MAX).collect();
+        let (start, end) = (Bound::Included(key.clone()), Bound::Excluded(key));
+        let changes =
+            [KeyRange { start, end }, KeyRange::all()].map(|range| Op::DeleteRange { range });
+        assert_eq!(chain(1, LogId::new(2, 3), &changes), 0x0d74_fd98_83d8_4c96);
     }
 }
