@@ -335,6 +335,8 @@ async fn terminate(process: &mut Child) -> io::Result<()> {
     {
         // The process may have ended in the meantime.
         let _ = kill_process(pid, Signal::TERM);
+        // A node that the user has paused with SIGSTOP would never exit.
+        let _ = kill_process(pid, Signal::CONT);
     }
     process.wait().await.map(drop)
 }

@@ -9,6 +9,7 @@ use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::process::{Command, Output};
 
+use rustix::process::{Pid, Signal, kill_process};
 use support::place;
 use test_support::{Process, ask, stderr, until};
 
@@ -256,7 +257,7 @@ fn kvs_node_dev_refuses_impossible_port_ranges() {
 #[test]
 fn ephemeral_clusters_run_side_by_side_and_leave_nothing() {
     let dir = tempfile::tempdir().unwrap();
-    let clusters = ["killed", "stopped"].map(|name| {
+    let clusters = ["killed", "hung-up", "stopped"].map(|name| {
         let [output, log] = ["json", "log"].map(|kind| dir.path().join(name).with_extension(kind));
         let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-node"));
         command
@@ -288,11 +289,28 @@ fn ephemeral_clusters_run_side_by_side_and_leave_nothing() {
         assert!(data.exists());
         match name {
             "killed" => assert!(process.kill()),
+            "hung-up" => assert!(process.signal(Signal::HUP)),
             _ => assert!(process.terminate().unwrap().success()),
         }
         until("the node has exited", || TcpStream::connect(addr).err());
         until("the data is removed", || fs::metadata(data).err());
     }
+}
+
+#[test]
+fn kvs_node_dev_stops_a_paused_node() {
+    let output = tempfile::NamedTempFile::new().unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-node"));
+    command.args(["dev", "--nodes=1", "--port=0", "--ephemeral", "--json"]);
+    command.stdout(output.reopen().unwrap());
+    let mut dev = Process::start(command).unwrap();
+    let printed: serde_json::Value = until("the addresses are printed", || {
+        serde_json::from_slice(&fs::read(&output).unwrap()).ok()
+    });
+    let pid = printed["nodes"][0]["pid"].as_i64().unwrap();
+    let pid = Pid::from_raw(pid.try_into().unwrap()).unwrap();
+    kill_process(pid, Signal::STOP).unwrap();
+    assert!(dev.terminate().unwrap().success());
 }
 
 #[test]

@@ -308,6 +308,16 @@ fn wrong_passwords_are_counted_and_logged() {
 }
 
 #[test]
+fn sighup_is_ignored() {
+    let place = place(1, 1);
+    let mut node = place.start(1);
+    place.ask(1, &["PING"]);
+    assert!(node.signal(test_support::Signal::HUP));
+    place.ask(1, &["SET", "key", "value"]);
+    assert!(node.terminate().unwrap().success());
+}
+
+#[test]
 fn sigterm_is_logged() {
     let place = place(1, 1);
     let mut node = place.start(1);

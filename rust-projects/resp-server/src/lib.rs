@@ -61,7 +61,7 @@ pub use config::{ClientOptions, Config};
 pub use connection::Requests;
 pub use info::Info;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};
-pub use process::stop_signal;
+pub use process::{ignore_hangup, stop_signal};
 pub use stats::Stats;
 pub use throttled::Throttled;
 pub use turns::Turns;

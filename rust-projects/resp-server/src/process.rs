@@ -2,6 +2,7 @@
 
 use std::{fs, io};
 
+use tokio::runtime::Builder;
 use tokio::signal::unix::{SignalKind, signal};
 
 /// Unit of the processor times in `/proc`, which Linux calls `USER_HZ`.
@@ -37,6 +38,15 @@ impl Usage {
             user_seconds: seconds()?,
             system_seconds: seconds()?,
         })
+    }
+}
+
+/// Ignores SIGHUP from now on, as Redis does, so that the server keeps running when its terminal is closed. Must be called outside of a
+/// runtime.
+pub fn ignore_hangup() {
+    // The handler stays installed when the runtime is dropped. If there are no resources for it, the server reports this when it starts.
+    if let Ok(runtime) = Builder::new_current_thread().enable_io().build() {
+        let _ = runtime.block_on(async { signal(SignalKind::hangup()) });
     }
 }
 

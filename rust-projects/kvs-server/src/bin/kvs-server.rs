@@ -16,6 +16,7 @@ const MISUSE: u8 = 2;
 
 fn main() -> ExitCode {
     let args = command_line::parse::<Args>();
+    resp_server::ignore_hangup();
     let filter = match args.log_level.parse::<Targets>() {
         Ok(filter) => filter,
         Err(error) => {

@@ -65,6 +65,14 @@ fn wrong_passwords_are_counted_and_logged() {
 }
 
 #[test]
+fn sighup_is_ignored() {
+    let (server, _dir) = Server::in_memory(&[]);
+    assert!(server.process.signal(test_support::Signal::HUP));
+    assert_eq!(server.keys(), 0);
+    assert!(server.terminate().success());
+}
+
+#[test]
 fn sigterm_is_logged() {
     let (mut server, _dir) = Server::in_memory(&[]);
     server.process.terminate().unwrap();

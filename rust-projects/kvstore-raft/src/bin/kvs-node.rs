@@ -90,6 +90,10 @@ pub(crate) fn main() -> ExitCode {
         command_line::print_to_stderr(format_args!("kvs-node: --log-level {log_level}: {error}"));
         return ExitCode::from(MISUSE);
     }
+    // A development cluster ends with its terminal.
+    if matches!(verb, Verb::Run(_)) {
+        resp_server::ignore_hangup();
+    }
     if matches!(&verb, Verb::Run(arguments) if arguments.exit_with_stdin) {
         std::thread::spawn(|| {
             let _ = io::copy(&mut io::stdin(), &mut io::sink());
