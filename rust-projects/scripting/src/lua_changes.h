@@ -9,7 +9,7 @@
 
 /* Hash tables depend on a random secret, so that a script cannot choose keys that collide. Otherwise two kinds of operations could be slow:
  * - A resize inserts all keys of a table again. A script can choose keys that collide only at the new size.
- * - table.concat and the compiler look up many short strings in the table of all strings.
+ * - The compiler and functions such as table.concat look up thousands of strings in the table of all strings.
  *
  * The macros below replace expressions in ltable.c and lstring.c, and use the local variables there.
  */
@@ -61,24 +61,34 @@ static void split_number(const Table *t, unsigned int words[2], const lua_Number
 
 #else
 
-/* Returns the hash for the table of all strings. Long strings keep Lua's `hash`, which reads only some bytes, and get other buckets than short ones. */
-static uint64_t string_hash(const char *text, size_t length, unsigned int hash) {
+/* Hashes all bytes of a string with the secret. Each step is that of wyhash. */
+static uint64_t hash_bytes(const char *text, size_t length) {
   uint64_t bits = scramble(length);
-  if (length > 64) return scramble(hash) | 1;
-  for (size_t at = 0; at < length; at += 8) {
-    uint64_t word = 0;
-    memcpy(&word, text + at, length - at < 8 ? length - at : 8);
-    bits = scramble(bits ^ word);
+  for (size_t at = 0; at < length; at += 16) {
+    uint64_t words[2] = {0, 0};
+    if (length - at >= 16) memcpy(words, text + at, 16);
+    else memcpy(words, text + at, length - at);
+    __uint128_t product = (__uint128_t)(words[0] ^ secret[0]) * (words[1] ^ bits);
+    bits = (uint64_t)product ^ (uint64_t)(product >> 64);
   }
-  return bits << 1;
+  return scramble(bits);
 }
 
-/* `luaS_resize` has the string in `p`. The other functions have it in `str` and `l`. These definitions stand in for the missing variables. */
+/* Returns the hash for the table of all strings. `hash` is stored in the string. For a short string it keeps Lua's value, which decides the order of
+ * keys. For a long string it is replaced at the lookup, so that the string is read only once. */
+static uint64_t string_hash(const char *text, size_t length, unsigned int *hash, int is_lookup) {
+  if (length <= 64) return hash_bytes(text, length);
+  if (is_lookup) *hash = hash_bytes(text, length);
+  return scramble(~(uint64_t)*hash);
+}
+
+/* `luaS_resize` has the string in `p`. The other functions have it in `str` and `l`. Only the lookup in `luaS_newlstr` has a `step`, which is positive.
+ * These definitions stand in for the missing variables. */
 static const void *const p = NULL;
 static const char *const str = NULL;
-static const size_t l = 0;
+static const size_t l = 0, step = 0;
 #define lmod(hash, size) \
-  ((p ? string_hash(getstr((const TString *)p), ((const TString *)p)->tsv.len, hash) : string_hash(str, l, hash)) & ((size) - 1))
+  ((p ? string_hash(getstr((const TString *)p), ((const TString *)p)->tsv.len, &hash, 0) : string_hash(str, l, &hash, step > 0)) & ((size) - 1))
 
 #endif
 #endif

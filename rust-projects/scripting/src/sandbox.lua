@@ -1,9 +1,10 @@
 -- Everything that a script can call. A script never sees the real global variables, only copies of the entries of `globals` below.
 --
--- The time limit is checked between Lua instructions, but not inside Lua's C functions. So this file replaces each C function that can run long.
+-- The time limit is checked between Lua instructions and before each call, but not inside Lua's C functions. So this file replaces each C function
+-- that can run long.
 
 local host, bit, null = ...
-local check_time, find = host.check_time, host.find
+local find = host.find
 local byte, format, sub = string.byte, string.format, string.sub
 local concat, sort = table.concat, table.sort
 local floor = math.floor
@@ -13,14 +14,6 @@ local function expect(value, wanted, name)
   if wanted == "number" and tonumber(value) then return (math.modf(value)) end
   if type(value) == wanted then return value end
   error(format("bad argument to '%s' (%s expected, got %s)", name, wanted, type(value)), 3)
-end
-
--- Wraps a function whose time grows with the size of one argument.
-local function timed(library_function)
-  return function(...)
-    check_time()
-    return library_function(...)
-  end
 end
 
 -- Wraps a function that may convert thousands of long strings to numbers. The same work is first done here, under the time limit.
@@ -65,7 +58,7 @@ local function safe_unpack(list, first, last)
   return unpack(list, first, last)
 end
 
-local tables = { concat = timed(concat), getn = table.getn, maxn = timed(table.maxn) }
+local tables = { concat = concat, getn = table.getn, maxn = table.maxn }
 
 function tables.insert(list, ...)
   local length, count = #expect(list, "table", "insert"), select("#", ...)
@@ -101,8 +94,8 @@ end
 
 local strings = {
   byte = byte, find = find, len = string.len, sub = sub,
-  lower = timed(string.lower), upper = timed(string.upper), reverse = timed(string.reverse),
-  char = timed_for_each_argument(string.char), format = timed(timed_for_each_argument(format)),
+  lower = string.lower, upper = string.upper, reverse = string.reverse,
+  char = timed_for_each_argument(string.char), format = timed_for_each_argument(format),
 }
 
 -- Scripts can call methods such as text:sub(2), but cannot reach the table that contains them.
@@ -231,11 +224,11 @@ local function encode(value, depth)
   return "{" .. concat(parts, ",") .. "}"
 end
 
-local cjson = { null = null, decode = timed(host.decode_json), encode = function(value) return encode(value, 1) end }
+local cjson = { null = null, decode = host.decode_json, encode = function(value) return encode(value, 1) end }
 
 -- Redis --------------------------------------------------------------------------------------------------------------
 
-local redis = { sha1hex = timed(host.sha1hex), LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
+local redis = { sha1hex = host.sha1hex, LOG_DEBUG = 0, LOG_VERBOSE = 1, LOG_NOTICE = 2, LOG_WARNING = 3 }
 
 local major, minor, patch = string.match(host.redis_version, "(%d+)%.(%d+)%.(%d+)")
 redis.REDIS_VERSION, redis.REDIS_VERSION_NUM = host.redis_version, major * 0x10000 + minor * 0x100 + patch

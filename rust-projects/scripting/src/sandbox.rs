@@ -49,10 +49,6 @@ impl Sandbox {
         let lua = Lua::new_with(libraries, LuaOptions::new())?;
         let guard = Arc::new(Guard::new(clock));
         let host = lua.create_table_from([
-            (
-                "check_time",
-                function(&lua, &guard, |_, (), guard| guard.check())?,
-            ),
             ("catch", function(&lua, &guard, catch)?),
             ("find", function(&lua, &guard, pattern::find)?),
             (
@@ -73,7 +69,8 @@ impl Sandbox {
         host.raw_set("redis_version", commands::REDIS_VERSION)?;
         let setup = lua.load(include_str!("sandbox.lua")).set_name("=library");
         let run = setup.call((host, bit::library(&lua, &guard)?, Value::NULL))?;
-        let triggers = HookTriggers::new().every_nth_instruction(CHECK_INSTRUCTIONS);
+        // One instruction can call hundreds of C functions as metamethods.
+        let triggers = HookTriggers::ON_CALLS.every_nth_instruction(CHECK_INSTRUCTIONS);
         let timer = Arc::clone(&guard);
         lua.set_global_hook(triggers, move |_, _| {
             timer.check().map(|()| VmState::Continue)

@@ -121,19 +121,35 @@ fn time_is_checked_after_every_few_string_comparisons() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
+/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions alone read the clock fewer than 1000 times.
+#[test]
+fn time_is_checked_between_metamethods_of_one_instruction() {
+    let chain = "t .. '0' .. ".repeat(90);
+    let code = format!(
+        "local u = setmetatable({{}}, {{ __concat = math.floor }})
+        local t = setmetatable({{ [0] = u }}, {{ __concat = rawget }})
+        for _ = 1, 10 do local _ = {chain} u end"
+    );
+    Store::new(fast_clock).expect_stop(&code, Limit::Time);
+}
+
 /// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the last free places, so `pairs` would return them one
 /// after another.
 #[test]
 fn script_cannot_choose_keys_that_collide_in_a_large_table() {
-    // With Lua's own hash function, these numbers all have the same hash.
-    let code = "local t, neighbours, previous = {}, 0, 0
-        for i = 1, 1100 do t[2 ^ 52 + i * (2 ^ 32 - 1)] = i end
-        for _, i in pairs(t) do
-            if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
-            previous = i
-        end
-        return neighbours < 550";
-    assert_eq!(Store::new(stopped_clock).eval(code), ":1");
+    // With Lua's own hash functions, all keys of each kind have the same hash.
+    for key in ["2 ^ 52 + i * (2 ^ 32 - 1)", "1000 + i .. ('a'):rep(252)"] {
+        let code = format!(
+            "local t, neighbours, previous = {{}}, 0, 0
+            for i = 1, 1100 do t[{key}] = i end
+            for _, i in pairs(t) do
+                if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+                previous = i
+            end
+            return neighbours < 550"
+        );
+        assert_eq!(Store::new(stopped_clock).eval(&code), ":1", "{key}");
+    }
 }
 
 #[test]
