@@ -106,7 +106,7 @@ impl RunError {
                 | BootstrapError::OtherToken(_)
                 | BootstrapError::ShortToken,
             ) => 2,
-            Self::Node(NodeError::PeerAddress(_)) => 1,
+            Self::Node(NodeError::PeerAddress(_) | NodeError::ScriptThread(_)) => 1,
             Self::Node(_) => 3,
             Self::DataDir(error) | Self::Bootstrap(BootstrapError::DataDir(error))
                 if error.is_fatal() =>

@@ -113,7 +113,7 @@ impl Supervisor {
         )?;
         let incoming = Arc::clone(&self.incoming);
         let disk = (log, self.states.clone());
-        Node::new(replica, disk, peers, shared, inbox, incoming, started).run(ever_applied)
+        Node::new(replica, disk, peers, shared, inbox, incoming, started)?.run(ever_applied)
     }
 
     /// Replaces the state by a snapshot of a peer. Returns false if no peer has sent one.

@@ -74,6 +74,9 @@ pub enum NodeError {
     /// The address of a peer cannot be used.
     #[error("the address of a peer cannot be used: {0}")]
     PeerAddress(#[from] AddressError),
+    /// The operating system has refused to start a thread.
+    #[error("cannot start the thread for scripts: {0}; raise the limit on threads or memory")]
+    ScriptThread(std::io::Error),
 }
 
 impl NodeError {
@@ -136,7 +139,7 @@ pub(crate) struct Node {
 }
 
 /// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
-fn spawn_script_thread(inbox: NodeHandle) -> mpsc::Sender<Job> {
+fn spawn_script_thread(inbox: NodeHandle) -> Result<mpsc::Sender<Job>, NodeError> {
     let (sender, jobs) = mpsc::channel::<Job>();
     std::thread::Builder::new()
         .name("scripts".into())
@@ -146,8 +149,8 @@ fn spawn_script_thread(inbox: NodeHandle) -> mpsc::Sender<Job> {
                 inbox.send(NodeRequest::Executed(job.run(&interpreter)));
             }
         })
-        .expect("the operating system can start a thread");
-    sender
+        .map_err(NodeError::ScriptThread)?;
+    Ok(sender)
 }
 
 impl Node {
@@ -160,10 +163,10 @@ impl Node {
         inbox: NodeHandle,
         incoming: Arc<RequestReceiver>,
         started: Instant,
-    ) -> Self {
+    ) -> Result<Self, NodeError> {
         let metrics = Arc::clone(inbox.metrics());
         let mut node = Self {
-            jobs: spawn_script_thread(inbox.clone()),
+            jobs: spawn_script_thread(inbox.clone())?,
             observer: Observer::new(replica.core(), metrics),
             replica,
             log,
@@ -189,7 +192,7 @@ impl Node {
         node.peers.learn(&registry);
         node.shared.learn(&registry);
         node.tell_standing();
-        node
+        Ok(node)
     }
 
     /// Runs the node on the current thread until it is stopped or fails. `ever_applied` is the last entry that this process has applied;
