@@ -182,6 +182,24 @@ fn scripts_of_one_request_share_the_time_limit() {
     assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
 }
 
+/// The calls that `mlua` makes before and after a script also check the time.
+#[test]
+fn time_can_end_at_any_step_of_a_script() {
+    for end in ["return {{ok = 'a'}, {map = {1}}}", "redis.call('unknown')"] {
+        let code = format!("redis.call('set', 'k', 1) pcall(cjson.decode, '[1,') {end}");
+        let is_stopped = |millis| {
+            let store = Store::new(fast_clock);
+            let used = MAX_TIME.saturating_sub(Duration::from_millis(millis));
+            store.scripts.used.set(used);
+            let reply = store.send(&["EVAL", &code, "0"]);
+            let is_stopped = reply.ends_with(&Limit::Time.to_string());
+            assert_eq!(store.send(&["EXISTS", "k"]) == ":0", is_stopped, "{reply}");
+            is_stopped
+        };
+        assert!(!(0..1000).all(is_stopped));
+    }
+}
+
 #[test]
 fn time_before_a_script_runs_counts_towards_the_limit() {
     let store = Store::new(fast_clock);
@@ -274,6 +292,14 @@ fn known_attacks_on_the_interpreter_get_an_error() {
             "{reply}"
         );
     }
+}
+
+/// Lua does not count the variables of an assignment as syntax levels, but the parser recurses for each one. This needs more than 1 MB of stack.
+#[test]
+fn deepest_recursion_of_the_parser_fits_on_the_stack() {
+    let levels = (0..95).map(|level| "a,".repeat(190 - 2 * level) + "a = function() ");
+    let code = levels.collect::<String>() + &"end ".repeat(95);
+    assert!(Store::new(stopped_clock).eval(&code).contains("readonly"));
 }
 
 #[test]
