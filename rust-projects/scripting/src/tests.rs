@@ -167,6 +167,12 @@ fn garbage_collector_reads_only_the_start_of_a_long_mode() {
 }
 
 #[test]
+fn function_in_pcall_can_return_many_values() {
+    let code = "return select('#', pcall(string.byte, ('a'):rep(100), 1, -1))";
+    assert_eq!(Store::new(stopped_clock).eval(code), ":101");
+}
+
+#[test]
 fn json_numbers_are_rounded_to_the_nearest_value() {
     let code = r#"local text = '10.112345678901234567890'
         local list = cjson.decode([[ [{"1\"2\\": -3}, true, 4e0, ]] .. text .. ']')
