@@ -126,19 +126,35 @@ fn time_is_checked_after_every_few_string_comparisons() {
     Store::new(fast_clock).expect_stop(&code, Limit::Time);
 }
 
+/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions alone read the clock fewer than 1000 times.
+#[test]
+fn time_is_checked_between_metamethods_of_one_instruction() {
+    let chain = "t .. '0' .. ".repeat(90);
+    let code = format!(
+        "local u = setmetatable({{}}, {{ __concat = math.floor }})
+        local t = setmetatable({{ [0] = u }}, {{ __concat = rawget }})
+        for _ = 1, 10 do local _ = {chain} u end"
+    );
+    Store::new(fast_clock).expect_stop(&code, Limit::Time);
+}
+
 /// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the last free places, so `pairs` would return them one
 /// after another.
 #[test]
 fn script_cannot_choose_keys_that_collide_in_a_large_table() {
-    // With Lua's own hash function, these numbers all have the same hash.
-    let code = "local t, neighbours, previous = {}, 0, 0
-        for i = 1, 1100 do t[2 ^ 52 + i * (2 ^ 32 - 1)] = i end
-        for _, i in pairs(t) do
-            if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
-            previous = i
-        end
-        return neighbours < 550";
-    assert_eq!(Store::new(stopped_clock).eval(code), ":1");
+    // With Lua's own hash functions, all keys of each kind have the same hash.
+    for key in ["2 ^ 52 + i * (2 ^ 32 - 1)", "1000 + i .. ('a'):rep(252)"] {
+        let code = format!(
+            "local t, neighbours, previous = {{}}, 0, 0
+            for i = 1, 1100 do t[{key}] = i end
+            for _, i in pairs(t) do
+                if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+                previous = i
+            end
+            return neighbours < 550"
+        );
+        assert_eq!(Store::new(stopped_clock).eval(&code), ":1", "{key}");
+    }
 }
 
 #[test]
@@ -163,6 +179,12 @@ fn invalid_big_number_becomes_a_string() {
 }
 
 #[test]
+fn function_in_pcall_can_return_many_values() {
+    let code = "return select('#', pcall(string.byte, ('a'):rep(100), 1, -1))";
+    assert_eq!(Store::new(stopped_clock).eval(code), ":101");
+}
+
+#[test]
 fn json_numbers_are_rounded_to_the_nearest_value() {
     let code = r#"local text = '10.112345678901234567890'
         local list = cjson.decode([[ [{"1\"2\\": -3}, true, 4e0, ]] .. text .. ']')
@@ -176,6 +198,24 @@ fn scripts_of_one_request_share_the_time_limit() {
     let code = "for i = 1, 2500 do end return 1";
     assert_eq!([store.eval(code), store.eval(code)], [":1", ":1"]);
     assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
+}
+
+/// The calls that `mlua` makes before and after a script also check the time.
+#[test]
+fn time_can_end_at_any_step_of_a_script() {
+    for end in ["return {{ok = 'a'}, {map = {1}}}", "redis.call('unknown')"] {
+        let code = format!("redis.call('set', 'k', 1) pcall(cjson.decode, '[1,') {end}");
+        let is_stopped = |millis| {
+            let store = Store::new(fast_clock);
+            let used = MAX_TIME.saturating_sub(Duration::from_millis(millis));
+            store.scripts.used.set(used);
+            let reply = store.send(&["EVAL", &code, "0"]);
+            let is_stopped = reply.ends_with(&Limit::Time.to_string());
+            assert_eq!(store.send(&["EXISTS", "k"]) == ":0", is_stopped, "{reply}");
+            is_stopped
+        };
+        assert!(!(0..1000).all(is_stopped));
+    }
 }
 
 #[test]
@@ -270,6 +310,14 @@ fn known_attacks_on_the_interpreter_get_an_error() {
             "{reply}"
         );
     }
+}
+
+/// Lua does not count the variables of an assignment as syntax levels, but the parser recurses for each one. This needs more than 1 MB of stack.
+#[test]
+fn deepest_recursion_of_the_parser_fits_on_the_stack() {
+    let levels = (0..95).map(|level| "a,".repeat(190 - 2 * level) + "a = function() ");
+    let code = levels.collect::<String>() + &"end ".repeat(95);
+    assert!(Store::new(stopped_clock).eval(&code).contains("readonly"));
 }
 
 #[test]

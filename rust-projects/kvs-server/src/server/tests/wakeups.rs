@@ -38,6 +38,14 @@ impl<F: Future> Task<F> {
         self.future.as_mut().poll(&mut Context::from_waker(&waker))
     }
 
+    /// Polls the future until it has not been woken again.
+    fn run_until_idle(&mut self) {
+        assert!(self.poll().is_pending());
+        while self.wakeups.0.swap(0, Ordering::Relaxed) > 0 {
+            assert!(self.poll().is_pending());
+        }
+    }
+
     fn wakeups(&self) -> usize {
         self.wakeups.0.load(Ordering::Relaxed)
     }
@@ -63,6 +71,9 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
     for task in &mut waiting {
         assert!(task.poll().is_pending());
     }
+    let mut waits_longer = Task::new(committer.wait(position + 1));
+    assert!(waits_longer.poll().is_pending());
+    relay.run_until_idle();
     disk.release_syncs();
     // Wait for the thread, which ends after the requested commit.
     committer.stop(thread);
@@ -74,6 +85,7 @@ fn committer_thread_wakes_waiting_tasks_through_one_relay_task() {
         assert_eq!(task.wakeups(), 1);
         assert!(matches!(task.poll(), Poll::Ready(Ok(()))));
     }
+    assert_eq!(waits_longer.wakeups(), 0);
 }
 
 #[test]
