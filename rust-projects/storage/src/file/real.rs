@@ -1,6 +1,8 @@
 //! The operating system's file system.
 
+use std::cell::LazyCell;
 use std::fs;
+use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::os::unix::fs::{DirBuilderExt, FileExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
@@ -45,13 +47,14 @@ impl RealFs {
     pub fn create_own_dir(self, dir: &Path) -> Result<()> {
         self.create_dir_all(dir)?;
         let fail = |source| Error::io("inspect", dir, source);
+        let owner_of_new_files = LazyCell::new(|| owner_of_new_file(dir).ok());
         let require_own = |path: &Path, metadata: &fs::Metadata| {
             let (uid, own) = (metadata.uid(), rustix::process::geteuid().as_raw());
-            if [0, own].contains(&uid) {
+            if [0, own].contains(&uid) || *owner_of_new_files == Some(uid) {
                 return Ok(());
             }
             let why = format!(
-                "it belongs to user {uid}, but this program runs as user {own}; run it as the owner, or choose another data directory"
+                "it belongs to user {uid}, but this program runs as user {own}; run it as the owner, change the owner with `chown -R` if you trust the files, or choose another data directory"
             );
             Err(Error::io("use", path, io::Error::other(why)))
         };
@@ -150,6 +153,16 @@ impl File for RealFile {
         // Ignore errors: dropping the cache is only advice to the operating system.
         let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
     }
+}
+
+/// Returns the owner of the files that this process creates in `dir`. NFS, SMB and the volumes of containers can give
+/// them to another user than that of the process.
+fn owner_of_new_file(dir: &Path) -> io::Result<u32> {
+    let name = RandomState::new().hash_one(dir);
+    let path = dir.join(format!("owner-{name:x}.tmp"));
+    let metadata = fs::File::create_new(&path)?.metadata();
+    fs::remove_file(path)?;
+    Ok(metadata?.uid())
 }
 
 /// Opens a file for reading and writing. With `create`, creates the file or empties an existing one, but replaces a
@@ -354,6 +367,25 @@ mod tests {
         RealFs.create(file.path()).unwrap();
         let metadata = file.as_file().metadata().unwrap();
         assert_eq!((metadata.len(), metadata.nlink()), (0, 1));
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn file_system_may_give_all_files_to_another_user() {
+        let dir = tempfile::tempdir().unwrap();
+        if std::os::unix::fs::chown(dir.path(), Some(12345), None).is_err() {
+            return eprintln!("SKIPPED: only root can change the owner of a file");
+        }
+        assert!(RealFs.create_own_dir(dir.path()).is_err());
+        std::thread::scope(|scope| {
+            scope.spawn(|| {
+                // The new files of this thread get another owner, as with the NFS option `all_squash`.
+                // SAFETY: the call takes no pointers.
+                unsafe { libc::setfsuid(12345) };
+                RealFs.create_own_dir(dir.path()).unwrap();
+            });
+        });
+        assert_eq!(RealFs.list(dir.path()).unwrap(), [] as [PathBuf; 0]);
     }
 
     #[test]
