@@ -311,6 +311,42 @@ mod tests {
     }
 
     #[test]
+    fn segment_that_is_compacted_next_gets_no_hint_file() {
+        let disk = FaultFs::new();
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            segment_bytes: 1000,
+            ..Options::small()
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        for key in ["kept", "replaced", "replaced", "replaced"] {
+            engine.put(key.as_bytes(), &[7; 1200]).unwrap();
+        }
+        engine.sync().unwrap();
+        let (renamed, paths) = std::sync::mpsc::channel();
+        disk.fail_from(1, Fault::Io, move |operation| {
+            if let Operation::Rename { to, .. } = operation {
+                let _ = renamed.send(to.to_string_lossy().into_owned());
+            }
+            false
+        });
+        engine.maintain().unwrap();
+        let id = |path: String| {
+            path.strip_prefix("/data/")?
+                .split_once(".hint")?
+                .0
+                .parse()
+                .ok()
+        };
+        let hinted: Vec<u32> = paths.try_iter().filter_map(id).collect();
+        assert!(engine.stats().compacted_segments > 0 && !hinted.is_empty());
+        let remaining = engine.shared.segments.all();
+        let remains = |&id: &u32| remaining.iter().any(|segment| segment.id() == id);
+        assert!(hinted.iter().all(remains), "{hinted:?}");
+    }
+
+    #[test]
     fn interval_sync_continues_while_compaction_waits() {
         let options = Options {
             files: Arc::new(FaultFs::new()),
