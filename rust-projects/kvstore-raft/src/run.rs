@@ -138,7 +138,8 @@ pub fn runtime() -> io::Result<Runtime> {
         .build()
 }
 
-/// The runtime for the requests of TiKV clients, and for the TLS handshakes of all clients. A few large requests can keep its threads busy for longer than an election timeout.
+/// The runtime for the requests of TiKV clients, and for the TLS handshakes of all clients. A few large requests can keep its threads busy for
+/// longer than an election timeout.
 struct TikvRuntime {
     handle: Handle,
     owned: Option<Runtime>,

@@ -399,15 +399,8 @@ mod tests {
         let authenticator = Authenticator::default();
         authenticator.set_token(crate::base::token::Token::of(1), None);
         let gate = Gate {
-            routes: axum::Router::new(),
             authenticator: authenticator.clone(),
-            blocks_tikv: false,
-            has_only_pages: false,
-            max_connections: 8,
-            max_memory_bytes: 1 << 20,
-            client_runtime: busy.handle().clone(),
-            metrics: Arc::default(),
-            lines: LogRateLimiter::default(),
+            ..gate(axum::Router::new(), busy.handle().clone())
         };
         node.block_on(async {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();

@@ -227,6 +227,19 @@ pub(crate) struct ResponseSender {
 }
 
 impl ResponseSender {
+    /// Returns the sender for a request that has waited for `time`, and the receiver of its answer.
+    #[cfg(test)]
+    pub(super) fn queued_ago(time: Duration) -> (Self, oneshot::Receiver<Answer>) {
+        let (answer, answered) = oneshot::channel();
+        let sender = Self {
+            answer,
+            place: None,
+            client: None,
+            queued: coarse_time() - time,
+        };
+        (sender, answered)
+    }
+
     /// Refuses the request as busy if it was queued at least `max_wait` ago. Otherwise returns the sender.
     pub(crate) fn refuse_after(self, max_wait: Duration) -> Option<Self> {
         if coarse_time().saturating_sub(self.queued) < max_wait {

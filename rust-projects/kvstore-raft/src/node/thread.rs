@@ -651,3 +651,42 @@ fn check_damage(states: &StateDirs) -> Result<(), NodeError> {
         .damage()
         .map_or(Ok(()), |damage| Err(NodeError::FoundDamage(damage)))
 }
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use raft::Refused;
+    use replica::Settings;
+
+    use super::*;
+    use crate::data_dir::open::{open, open_states};
+    use crate::node::keep_alive::tests::member;
+
+    #[tokio::test]
+    async fn stale_read_that_has_waited_too_long_is_refused() {
+        let (dir, shared) = (tempfile::tempdir().unwrap(), member(1));
+        let identity = shared.look().identity.clone();
+        let states = open_states(dir.path(), 1 << 20).unwrap();
+        let (settings, engine) = (Settings::new(1), states.engine().unwrap());
+        let (replica, log) = open(dir.path(), &identity, settings, 1 << 20, engine).unwrap();
+        let (inbox, incoming) = NodeHandle::new();
+        let (none, timeout) = (BTreeMap::new(), test_support::DEADLINE);
+        let peers = Peers::connect(shared.clone(), inbox.clone(), "", &none, timeout).unwrap();
+        let (disk, incoming) = ((log, states), Arc::new(incoming));
+        let mut node = Node::new(
+            replica,
+            disk,
+            peers,
+            shared,
+            inbox,
+            incoming,
+            Instant::now(),
+        );
+
+        let (answer, mut answered) = ResponseSender::queued_ago(MAX_STALE_READ_WAIT);
+        let request = vec![vec!["GET".into(), "key".into()]];
+        node.read_stale(request, answer).unwrap();
+        assert_eq!(answered.try_recv(), Ok(Answer::Refused(Refused::Busy)));
+    }
+}
