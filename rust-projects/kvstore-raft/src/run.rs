@@ -183,7 +183,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let starts_alone =
         identity.cluster.is_none() && config.peers.is_empty() && config.join.is_none();
     let shared = view(&config, &identity, &authenticator);
-    let (inbox, incoming) = NodeHandle::new();
+    let (inbox, incoming) = NodeHandle::within(config.clients.client_memory_bytes());
     let tikv = TikvRuntime::start()?;
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();

@@ -34,6 +34,12 @@ const CLIENTS: Limit = Limit {
     count: 16_384,
     bytes: 256 << 20,
 };
+/// Limit on the unanswered questions of one kind. A question stays in its queue when its client disconnects, so the number of connections does not
+/// limit them. Further questions wait outside the queue.
+const QUESTIONS: Limit = Limit {
+    count: 16_384,
+    bytes: 0,
+};
 /// Limits on peers' messages that the node's thread has not taken from the queue yet.
 const PEERS: Limit = Limit {
     count: 4096,
@@ -249,7 +255,7 @@ impl ResponseSender {
     }
 }
 
-/// A request for the node's thread. A peer's message also holds a part of the quota for peers until the node's thread takes the message.
+/// A request for the node's thread. A peer's message or a question also holds a part of its quota until the node's thread takes it.
 type Item = (NodeRequest, Option<Permit>);
 
 #[derive(Default)]
@@ -357,13 +363,25 @@ pub(crate) struct NodeHandle {
     waiting: Arc<Waiting>,
     clients: Quota,
     peers: Quota,
+    /// The quota for questions about leadership.
+    leads: Quota,
+    /// The quota for other questions. It is separate, so that TiKV clients cannot hold up operators.
+    questions: Quota,
     metrics: Arc<Metrics>,
 }
 
 impl NodeHandle {
     /// Creates the queues, and returns both ends.
+    #[cfg(test)]
     pub(crate) fn new() -> (Self, RequestReceiver) {
-        Self::with_limits(CLIENTS, PEERS)
+        Self::within(usize::MAX)
+    }
+
+    /// Creates the queues for clients with a memory budget of `budget_bytes`, and returns both ends. The quota depends on the budget, because a
+    /// request stays in the queue when the node closes its connection to free memory.
+    pub(crate) fn within(budget_bytes: usize) -> (Self, RequestReceiver) {
+        let bytes = CLIENTS.bytes.min(budget_bytes / 2);
+        Self::with_limits(Limit { bytes, ..CLIENTS }, PEERS)
     }
 
     /// Creates the queues with these limits on the requests of clients and on the messages of peers, and returns both ends.
@@ -373,6 +391,8 @@ impl NodeHandle {
             waiting: Arc::clone(&waiting),
             clients: Quota::new(clients),
             peers: Quota::new(peers),
+            leads: Quota::new(QUESTIONS),
+            questions: Quota::new(QUESTIONS),
             metrics: Arc::default(),
         };
         (inbox, RequestReceiver(waiting))
@@ -488,13 +508,14 @@ impl NodeHandle {
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
     pub(crate) async fn lead(&self) -> Answer {
-        self.answer(None, NodeRequest::Lead).await
+        let place = self.leads.enter(0).await;
+        self.answer(Some(place), NodeRequest::Lead).await
     }
 
     /// Sends an empty read, which the metrics do not count. It has replies once this node has applied all acknowledged writes.
     pub(crate) async fn catch_up(&self) -> Answer {
         let read = |asker| NodeRequest::Execute(Consistency::Read, Vec::new(), asker);
-        self.answer(None, read).await
+        self.answer(Some(self.questions.enter(0).await), read).await
     }
 
     /// Applies changes that were computed from the applied state of this node.
@@ -541,7 +562,7 @@ impl NodeHandle {
         input: impl FnOnce(oneshot::Sender<T>) -> NodeRequest,
     ) -> Option<T> {
         let (sender, receiver) = oneshot::channel();
-        self.send(input(sender));
+        self.put(input(sender), Some(self.questions.enter(0).await));
         receiver.await.ok()
     }
 
@@ -642,6 +663,28 @@ mod tests {
             () = std::future::ready(()) => {}
         }
         assert!(!inbox.waiting.queues().is_waiting);
+    }
+
+    #[tokio::test]
+    async fn cancelled_questions_do_not_fill_the_queue() {
+        let (inbox, incoming) = NodeHandle::new();
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        for _ in 0..QUESTIONS.count + 100 {
+            assert!(pin!(inbox.lead()).poll(&mut context).is_pending());
+            assert!(pin!(inbox.status()).poll(&mut context).is_pending());
+            tokio::task::yield_now().await;
+        }
+        let queued = std::iter::from_fn(|| incoming.try_next()).count();
+        assert_eq!(queued, 2 * QUESTIONS.count);
+    }
+
+    #[tokio::test]
+    async fn requests_of_closed_connections_stay_within_the_budget() {
+        let (inbox, incoming) = NodeHandle::within(1 << 20);
+        for _ in 0..20 {
+            state(&mut pin!(inbox.ask(get(100_000), Consistency::Write))).await;
+        }
+        assert_eq!(std::iter::from_fn(|| incoming.try_next()).count(), 5);
     }
 
     #[test]
