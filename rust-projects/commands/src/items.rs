@@ -26,14 +26,21 @@ impl Items {
     }
 
     pub(crate) fn push(&mut self, item: Reply) -> Outcome<()> {
-        self.bytes = self.bytes.saturating_add(item.memory_bytes());
-        if self.bytes > self.max_bytes {
+        let bytes = item.memory_bytes();
+        self.check_room(bytes)?;
+        self.bytes += bytes;
+        self.items.push(item);
+        Ok(())
+    }
+
+    /// Refuses the command if `bytes` more bytes do not fit.
+    pub(crate) fn check_room(&self, bytes: usize) -> Outcome<()> {
+        if bytes > self.max_bytes - self.bytes {
             let ([subject, advice], max) = (self.words, self.max_bytes);
             return Err(Stop::Refuse(Reply::error(format!(
                 "ERR {subject} would take more than {max} bytes: {advice}"
             ))));
         }
-        self.items.push(item);
         Ok(())
     }
 

@@ -138,8 +138,9 @@ pub(crate) fn mget(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outc
             true => None,
             false => context.use_key(key)?,
         };
-        if head.is_none() {
-            missing.insert(key);
+        match &head {
+            Some(head) => items.check_room(head.len())?,
+            None => drop(missing.insert(key)),
         }
         items.push(value_reply(context, key, head)?)?;
     }
@@ -188,6 +189,7 @@ pub(crate) fn getrange(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> 
     if let Some(head) = context.use_key(&args[1])?
         && let Some(range) = range_within(head.len(), start, end)
     {
+        check_reply(context, &head, range.len())?;
         return Ok(Reply::Bulk(head.part(context.reader, &args[1], range)?));
     }
     Ok(Reply::Bulk(Bytes::new()))
@@ -385,10 +387,23 @@ fn set_all(
 /// Returns the value of `key` as a reply, or null if `head` is `None`.
 #[inline]
 fn value_reply(context: &Context<'_>, key: &[u8], head: Option<Head>) -> Outcome {
-    match head {
-        Some(head) => Ok(Reply::Bulk(head.into_payload(context.reader, key)?)),
-        None => Ok(Reply::Null),
+    let Some(head) = head else {
+        return Ok(Reply::Null);
+    };
+    check_reply(context, &head, head.len())?;
+    Ok(Reply::Bulk(head.into_payload(context.reader, key)?))
+}
+
+/// Refuses the command if `len` bytes of a value are too many for a reply. A value without chunks is in memory already, so it has no limit.
+#[inline]
+fn check_reply(context: &Context<'_>, head: &Head, len: usize) -> Outcome<()> {
+    let max = context.max_reply_bytes;
+    if len > max && head.inline().is_none() {
+        return Err(Stop::Refuse(Reply::error(format!(
+            "ERR the reply would take more than {max} bytes: read the value in parts with GETRANGE"
+        ))));
     }
+    Ok(())
 }
 
 fn length(len: usize) -> Reply {

@@ -152,3 +152,44 @@ fn idle_connections_keep_no_memory_of_earlier_pipelines() {
     grown.sort_unstable();
     assert!(grown[grown.len() / 2] < 500_000, "{grown:?}");
 }
+
+#[test]
+fn value_that_is_too_long_for_a_reply_is_not_built() {
+    let place = place(1, 1);
+    let _node = place.found_with(1, &["--max-client-memory-mib=32".into()]);
+    place.ask(1, &["SETRANGE", "long", "100000000", "x"]);
+    place.ask(1, &["SETRANGE", "longest", "500000000", "x"]);
+    let mut client = test_support::connect(place.port(1));
+    let mut call = |text: &str| test_support::call(&mut client, &Vec::from_iter(text.split(' ')));
+    let is_refused = |reply: &Reply| matches!(reply, Reply::Error(it) if it.contains("the reply"));
+    for read in [
+        "GET long",
+        "GETRANGE long 1 -1",
+        "MGET long",
+        "GETDEL longest",
+    ] {
+        assert!(is_refused(&call(read)), "{read}");
+        for write in ["SET a b", "EVAL return 0"] {
+            for command in ["MULTI", write, read] {
+                call(command);
+            }
+            let is_last_refused = matches!(call("EXEC"), Reply::Array(all) if is_refused(&all[1]));
+            assert!(is_last_refused, "{write}, {read}");
+        }
+    }
+    assert_eq!(call("GETRANGE longest -1 -1"), Reply::bulk("x"));
+}
+
+#[test]
+fn pipeline_of_reads_may_exceed_the_memory_budget() {
+    let place = place(1, 1);
+    let _node = place.found_with(1, &["--max-client-memory-mib=16".into()]);
+    place.ask(1, &["SETRANGE", "key", "999999", "x"]);
+    let mut client = TcpStream::connect(("127.0.0.1", place.port(1))).unwrap();
+    client
+        .set_read_timeout(Some(test_support::DEADLINE))
+        .unwrap();
+    client.write_all(&b"GET key\r\n".repeat(30)).unwrap();
+    let read = std::io::copy(&mut client.take(30_000_000), &mut std::io::sink());
+    assert_eq!(read.unwrap(), 30_000_000);
+}

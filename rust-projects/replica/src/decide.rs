@@ -25,7 +25,7 @@ use crate::record::Request;
 /// Maximum size of a reply in bytes. It limits the memory, and must be equal on all servers: if a reply is too large, the command is refused, which
 /// affects the state.
 const MAX_REPLY_BYTES: usize = 256 << 20;
-/// A read request ends early, without executing its last commands, when its replies reach this many bytes.
+/// A read request ends early, without executing its last commands, when its replies reach this many bytes, or half of [`Bounds::read_replies`].
 const MAX_REPLIES_BYTES: usize = 64 << 20;
 /// Number of bytes that are added to the size of each record when the limits on reads are checked, because reading even a small record takes time.
 const RECORD_BYTES: usize = 256;
@@ -48,6 +48,9 @@ pub(crate) struct Bounds {
     pub(crate) read_by_reads: usize,
     /// Limit on the size of the values that one command reads, in bytes. Applies to requests that are not in the log.
     pub(crate) read_by_one_read: usize,
+    /// Limit on the reply to one reading command, in bytes. In a request that writes, the limit applies to all such replies together. It may differ
+    /// between servers.
+    pub(crate) read_replies: usize,
     /// If true, a value with chunks counts as read as soon as a writing command finds it, so that the command cannot build a long reply first.
     pub(crate) counts_whole_values: bool,
     /// If true, blind writes always read the old value, and this counts as read. A request that may be discarded needs this limit: the old values
@@ -66,6 +69,7 @@ impl Default for Bounds {
             read_by_reads: 256 << 20,
             // GET must be able to read the longest possible value.
             read_by_one_read: (512 + 64) << 20,
+            read_replies: usize::MAX,
             counts_whole_values: false,
             counts_blind_writes: false,
         }
@@ -112,7 +116,7 @@ pub(crate) struct Decided {
 }
 
 /// Executes a request that only reads and is not in the log. Stops early when the commands have read `bounds.read_by_reads` bytes, or when the
-/// replies have [`MAX_REPLIES_BYTES`] bytes. Then there are fewer replies than commands, but always at least one.
+/// replies are [large](MAX_REPLIES_BYTES). Then there are fewer replies than commands, but always at least one.
 ///
 /// # Errors
 /// Errors of the engine.
@@ -121,7 +125,6 @@ pub(crate) fn read(
     reader: &dyn Reader,
     moment: Moment<'_>,
     bounds: Bounds,
-    max_reply_bytes: usize,
 ) -> Result<Decided, MachineError> {
     let budget = Budget::new(bounds.read_by_one_read);
     let scanned = AtomicUsize::new(0);
@@ -134,13 +137,17 @@ pub(crate) fn read(
     };
     let read_bytes = || budget.read_bytes() + scanned.load(Ordering::Relaxed);
     let mut context = moment.context(&metered, Database::default());
-    context.max_reply_bytes = context.max_reply_bytes.min(max_reply_bytes);
+    let max_bytes = MAX_REPLIES_BYTES.min(bounds.read_replies / 2);
     let (mut replies, mut bytes) = (Vec::with_capacity(request.len()), 0);
     for arguments in request {
         let reply = match Command::parse(arguments) {
             Ok(command) => {
                 let read_before = budget.read_bytes();
                 context.database = command.database_after(&context);
+                context.max_reply_bytes = match command.name() {
+                    "GET" => bounds.read_replies,
+                    _ => bounds.read_replies.min(MAX_REPLY_BYTES),
+                };
                 budget.charge_scan(&command, arguments, 0);
                 let executed = commands::execute(&command, &context, &mut Batch::new());
                 if let Ok(reply) = &executed {
@@ -157,7 +164,7 @@ pub(crate) fn read(
         };
         bytes += reply_bytes(&reply);
         replies.push(reply);
-        if bytes >= MAX_REPLIES_BYTES || read_bytes() >= bounds.read_by_reads {
+        if bytes >= max_bytes || read_bytes() >= bounds.read_by_reads {
             break;
         }
     }
@@ -206,6 +213,7 @@ pub(crate) fn apply(
     let by_reads = Budget::new(bounds.read_by_reads);
     let (mut database, mut refuses_blind) = (Database::default(), false);
     let (mut written, mut replied, mut replies) = (0, 0, Vec::new());
+    let mut read_room = MAX_REPLY_BYTES.min(bounds.read_replies);
     for arguments in request {
         let command = match Command::parse(arguments) {
             Ok(command) => command,
@@ -235,17 +243,19 @@ pub(crate) fn apply(
         }
         budget.charge_scan(&command, arguments, batch.len());
         let mut changes = Batch::new();
-        let decided = execute(
-            &command,
-            moment.context(&overlay, database),
-            budget,
-            &mut changes,
-        );
+        let mut context = moment.context(&overlay, database);
+        if !command.is_write() {
+            context.max_reply_bytes = read_room;
+        }
+        let decided = execute(&command, context, budget, &mut changes);
         if budget.is_exceeded() {
             replies.push(too_large("read", budget.max_bytes));
             continue;
         }
         let reply = decided?;
+        if !command.is_write() {
+            read_room = read_room.saturating_sub(reply_bytes(&reply));
+        }
         let written_with_this = written + changes.ops().iter().map(op_bytes).sum::<usize>();
         let replied_with_this = replied + write_reply_bytes(&command, &reply, moment);
         if written_with_this.max(replied_with_this) > bounds.written {

@@ -41,6 +41,8 @@ pub struct Job {
     view: Box<dyn Reader + Send + Sync>,
     local: Arc<LocalState>,
     watches: KnownWatches,
+    /// See [`Bounds::read_replies`].
+    read_replies: usize,
     /// `None` for a request that was sent again after it was executed.
     requests: Vec<Option<Request>>,
 }
@@ -81,6 +83,7 @@ impl Job {
             view: machine.engine.snapshot()?,
             local: Arc::clone(&machine.local),
             watches: machine.watches.copy(ids, own.moment(&machine.local).now),
+            read_replies: machine.bounds.read_replies,
             own,
             requests,
         })
@@ -102,7 +105,7 @@ impl Job {
                     .iter()
                     .all(|&id| self.watches.unchanged(id, moment.now).is_some())
                 {
-                    true => execute(request, &overlay, moment, &mut bytes),
+                    true => execute(request, &overlay, moment, self.read_replies, &mut bytes),
                     false => Err(Reply::Null),
                 };
                 let (batch, replies) =
@@ -133,12 +136,14 @@ fn execute(
     request: &Request,
     reader: &dyn Reader,
     moment: Moment<'_>,
+    read_replies: usize,
     work: &mut usize,
 ) -> Result<(Batch, Bytes), Reply> {
     let mut batch = Batch::new();
     // This only limits the memory. The check below refuses the request as a whole.
     let bounds = Bounds {
         written: 2 * MAX_ENTRY_BYTES,
+        read_replies,
         ..Bounds::default()
     };
     let run = || decide::apply(request, reader, moment, bounds, true, &mut batch);

@@ -150,7 +150,7 @@ pub struct Machine {
     pub(crate) watches: KnownWatches,
     /// The lowest sequence number of this server's requests for which a client may still wait.
     pub(crate) first_awaited: u64,
-    bounds: Bounds,
+    pub(crate) bounds: Bounds,
 }
 
 impl std::fmt::Debug for Machine {
@@ -331,7 +331,9 @@ impl Machine {
 
     /// Reloads the state from the engine. Called after the engine has refused a batch.
     pub(crate) fn reload(&mut self) -> Result<(), MachineError> {
+        let read_replies = self.bounds.read_replies;
         *self = Self::open(Arc::clone(&self.engine), &self.own.configuration)?;
+        self.bounds.read_replies = read_replies;
         Ok(())
     }
 
@@ -517,23 +519,12 @@ impl Machine {
     ///
     /// # Errors
     /// Errors of the engine.
-    pub(crate) fn read(
-        &self,
-        request: &Request,
-        now: StoreTime,
-        max_reply_bytes: usize,
-    ) -> Result<Decided, MachineError> {
+    pub(crate) fn read(&self, request: &Request, now: StoreTime) -> Result<Decided, MachineError> {
         let moment = Moment {
             now,
             ..self.own.moment(&self.local)
         };
-        decide::read(
-            request,
-            self.engine.latest(),
-            moment,
-            self.bounds,
-            max_reply_bytes,
-        )
+        decide::read(request, self.engine.latest(), moment, self.bounds)
     }
 
     /// Creates a snapshot of the current state, to be sent to another server.

@@ -143,10 +143,7 @@ impl Replica {
     /// After a [`MachineError`], this server must stop.
     pub fn read_stale(&self, request: &Request) -> Result<Vec<Reply>, MachineError> {
         let now = self.time().unwrap_or(self.machine.time());
-        Ok(self
-            .machine
-            .read(request, now, self.settings.read_reply_bytes)?
-            .replies)
+        Ok(self.machine.read(request, now)?.replies)
     }
 
     pub(crate) fn question_answered(&mut self, read: ReadState) {
@@ -213,11 +210,7 @@ impl Replica {
             let answer = match waiting.question {
                 Question::Request(ref request) => {
                     let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
-                    let (now, limit) = (
-                        StoreTime { steady_ms, ..now },
-                        self.settings.read_reply_bytes,
-                    );
-                    let decided = self.machine.read(request, now, limit)?;
+                    let decided = self.machine.read(request, StoreTime { steady_ms, ..now })?;
                     read_bytes.update(|before| before + decided.read_bytes);
                     if decided.expired_from_ms > applied_ms {
                         waiting.executed_ms = Some(steady_ms);

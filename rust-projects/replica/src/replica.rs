@@ -116,7 +116,8 @@ impl Replica {
         now: Now,
         seed: u64,
     ) -> Result<(Self, Option<SnapshotMeta>), OpenError> {
-        let machine = Machine::open(engine, &log.configuration)?;
+        let mut machine = Machine::open(engine, &log.configuration)?;
+        machine.bounds.read_replies = settings.read_reply_bytes;
         let applied = machine.applied();
         if applied.index < log.compacted.index {
             return Err(OpenError::Gap {

@@ -151,7 +151,7 @@ fn request_that_reads_much_data_is_answered_in_parts() {
     let mut machine = machine();
     apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
     let lengths = vec![vec![Bytes::from("STRLEN"), "large".into()]; 100];
-    let decided = machine.read(&lengths, machine.time(), usize::MAX).unwrap();
+    let decided = machine.read(&lengths, machine.time()).unwrap();
     assert_eq!(decided.replies, vec![Reply::Integer(30_001); 3]);
 }
 
@@ -162,9 +162,7 @@ fn single_read_command_that_reads_too_much_is_refused() {
     let mut mget = vec![Bytes::from("large"); 1000];
     mget[0] = "MGET".into();
     let keys = vec!["KEYS".into(), "*".into()];
-    let decided = machine
-        .read(&vec![mget, keys], machine.time(), usize::MAX)
-        .unwrap();
+    let decided = machine.read(&vec![mget, keys], machine.time()).unwrap();
     assert!(is_refused(&decided.replies[0]));
 }
 
