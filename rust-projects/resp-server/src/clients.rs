@@ -1,12 +1,13 @@
 //! The list of open connections, and the memory budget that they share.
 //!
-//! Each connection reports the memory that it uses. If the sum exceeds the budget, the server closes connections until the others fit: first those
+//! Each connection takes a fixed amount, and reports the memory that it uses beyond this amount. The fixed amounts take at most three quarters of
+//! the budget, which limits the number of connections. If the sum exceeds the budget, the server closes connections until the others fit: first those
 //! that have not authenticated, then the largest. Redis does the same with `maxmemory-clients`. The other connections pause until the closed ones
 //! have freed their memory. This cannot deadlock, because closing a connection does not wait for its client.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
@@ -21,10 +22,12 @@ use crate::passwords::{Failures, network_of};
 use crate::slowlog::SlowLog;
 use crate::{Config, Stats, coarse_time, lock};
 
-/// Memory is rounded down to a multiple of this size. So a connection with small requests and replies takes no lock, and is never closed.
+/// Memory is rounded down to a multiple of this size. So a connection with small requests and replies takes no lock.
 const MEMORY_UNIT_BYTES: usize = 16 << 10;
 /// Maximum number of connections among which the server chooses one to make room for a new connection.
 const MAX_CANDIDATES: usize = 128;
+/// Number of the newest connections that are not closed for their fixed memory alone, so that a client can log in while the budget is used up.
+const SPARED_CONNECTIONS: usize = 32;
 
 /// A purpose for which a connection uses memory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -80,7 +83,16 @@ impl Entry {
 
 impl Clients {
     /// Creates an empty list for [`serve`](crate::serve). The server counts its events in `stats`.
-    pub fn new(config: Config, stats: Arc<Stats>) -> Self {
+    pub fn new(mut config: Config, stats: Arc<Stats>) -> Self {
+        let fit = config.options.client_memory_bytes() / 4 * 3 / config.connection_bytes.max(1);
+        if fit < config.max_connections {
+            tracing::warn!(
+                wanted = config.max_connections,
+                granted = fit,
+                "--max-client-memory-mib allows fewer connections than wanted"
+            );
+            config.max_connections = fit;
+        }
         Self {
             config,
             started: Instant::now(),
@@ -101,14 +113,18 @@ impl Clients {
             task,
             is_authenticated: false,
         };
-        lock(&self.list).entries.insert(entry.client.id, entry);
+        let mut list = lock(&self.list);
+        list.entries.insert(entry.client.id, entry);
+        self.update_total(&mut list, 0, self.config.connection_bytes);
     }
 
     /// Removes a connection whose task has ended, and returns its memory to the budget.
     pub(crate) fn remove(&self, client: &Client) {
         let mut list = lock(&self.list);
-        list.entries.remove(&client.id);
-        self.update_total(&mut list, client.memory_bytes(), 0);
+        if list.entries.remove(&client.id).is_some() {
+            let bytes = self.config.connection_bytes + client.memory_bytes();
+            self.update_total(&mut list, bytes, 0);
+        }
     }
 
     /// Returns the counters of the server.
@@ -135,23 +151,13 @@ impl Clients {
     }
 
     /// Closes an old connection that has not authenticated. Returns false if there is none.
-    ///
-    /// Chooses the network with the most such connections, so that a flood closes its own connections. Looks only at the older half of them, so that
-    /// a new connection has time to authenticate.
     pub(crate) fn close_unauthenticated(&self) -> bool {
         let list = lock(&self.list);
         let entries = list.entries.values();
         let waiting = entries.filter(|entry| !entry.is_authenticated && !entry.client.is_closing());
         let oldest: Vec<_> = waiting.take(2 * MAX_CANDIDATES).collect();
-        let mut by_network = BTreeMap::new();
-        for (index, entry) in oldest[..oldest.len().div_ceil(2)].iter().enumerate() {
-            let network = network_of(entry.client.peer.ip());
-            by_network.entry(network).or_insert((0, Reverse(index))).0 += 1;
-        }
-        let busiest = by_network.into_values().max();
-        busiest
-            .map(|(_, Reverse(index))| oldest[index].close())
-            .is_some()
+        let chosen = choose_to_close(oldest.iter().map(|entry| entry.client.peer.ip()));
+        chosen.map(|index| oldest[index].close()).is_some()
     }
 
     /// Records that memory of a connection has changed from `old` to `new` bytes.
@@ -168,16 +174,25 @@ impl Clients {
 
     /// Closes connections until the memory of the others fits into the budget.
     fn evict(&self, list: &mut List) {
-        let entries = list.entries.values();
-        let mut open: Vec<_> = entries
-            .filter(|entry| !entry.client.is_closing() && entry.client.memory_bytes() > 0)
-            .collect();
-        open.sort_by_key(|entry| (!entry.is_authenticated, entry.client.memory_bytes()));
-        let mut used: usize = open.iter().map(|entry| entry.client.memory_bytes()).sum();
+        let size = |entry: &Entry| self.config.connection_bytes + entry.client.memory_bytes();
+        let (mut used, mut open) = (0, Vec::new());
+        let newest_first = list.entries.values().rev();
+        for (age, entry) in newest_first
+            .filter(|it| !it.client.is_closing())
+            .enumerate()
+        {
+            used += size(entry);
+            let is_spared = entry.is_authenticated || age < SPARED_CONNECTIONS;
+            if entry.client.memory_bytes() > 0 || !is_spared {
+                open.push(entry);
+            }
+        }
+        // The sort is stable, so the oldest of equal connections is closed first.
+        open.sort_by_key(|entry| (!entry.is_authenticated, size(entry)));
         while used > self.config.options.client_memory_bytes()
             && let Some(entry) = open.pop()
         {
-            let bytes = entry.client.memory_bytes();
+            let bytes = size(entry);
             used -= bytes;
             let total = self.stats.evicted.fetch_add(1, Ordering::Relaxed) + 1;
             entry.close();
@@ -191,6 +206,19 @@ impl Clients {
             }
         }
     }
+}
+
+/// Returns the index of the connection that must make room for a new one. `peers` are the addresses of the clients, the oldest connection first.
+///
+/// Chooses the network with the most connections, so that a flood closes its own connections. Looks only at the older half of them, so that a new
+/// connection has time for its first request.
+pub fn choose_to_close(peers: impl ExactSizeIterator<Item = IpAddr>) -> Option<usize> {
+    let (half, mut by_network) = (peers.len().div_ceil(2), BTreeMap::new());
+    for (index, peer) in peers.take(half).enumerate() {
+        let network = network_of(peer);
+        by_network.entry(network).or_insert((0, Reverse(index))).0 += 1;
+    }
+    by_network.into_values().max().map(|(_, first)| first.0)
 }
 
 /// One connection and its part of the memory budget.
@@ -410,6 +438,30 @@ mod tests {
         all[1].set_memory(Memory::Requests, 10 * MIB);
         all[0].set_memory(Memory::Requests, MIB);
         assert_eq!(closing(&clients), [0]);
+    }
+
+    #[tokio::test]
+    async fn idle_strangers_make_room_but_new_clients_can_log_in() {
+        let mut config = Config {
+            connection_bytes: MIB,
+            ..Config::default()
+        };
+        config.options.max_client_memory_mib = 100;
+        let clients = Arc::new(Clients::new(config, Arc::default()));
+        let connect = |id| {
+            let peer = SocketAddr::from(([127, 0, 0, 1], 1));
+            let client = Arc::new(Client::new(id, peer, peer, Arc::clone(&clients)));
+            clients.insert(Arc::clone(&client), tokio::spawn(async {}).abort_handle());
+            client
+        };
+        let all: Vec<_> = (0..50).map(connect).collect();
+        all[0].set_authenticated();
+        all[0].set_memory(Memory::Requests, 52 * MIB);
+        assert_eq!(closing(&clients), [1, 2]);
+        connect(50);
+        assert_eq!(closing(&clients), [1, 2, 3]);
+        all[0].set_memory(Memory::Requests, 90 * MIB);
+        assert_eq!(closing(&clients), Vec::from_iter(0..19));
     }
 
     #[tokio::test]

@@ -6,6 +6,11 @@ use clap::builder::{PossibleValuesParser, TypedValueParser};
 use commands::eviction::{MemoryLimit, Policy};
 use secrets::Secret;
 
+/// Approximate memory of a connection without TLS: its task, its session, and the buffers that are too small to be counted.
+pub const CONNECTION_BYTES: usize = 32 << 10;
+/// Approximate memory of a connection with TLS.
+pub const TLS_CONNECTION_BYTES: usize = CONNECTION_BYTES + (24 << 10);
+
 /// Command-line options that both servers have.
 #[derive(Debug, Clone, Copy, clap::Args)]
 pub struct ClientOptions {
@@ -87,6 +92,9 @@ pub struct Config {
     /// Maximum number of open connections. Further clients get an error reply and are disconnected, unless the server can close a connection that
     /// has not authenticated.
     pub max_connections: usize,
+    /// Memory that each connection takes from the budget in addition to its requests and replies, in bytes: [`CONNECTION_BYTES`] or
+    /// [`TLS_CONNECTION_BYTES`].
+    pub connection_bytes: usize,
     /// Time after which a connection without any traffic is closed; `None` to keep it open.
     pub idle_timeout: Option<Duration>,
     /// Password that clients must send first; `None` if they need none.

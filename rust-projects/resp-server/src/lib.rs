@@ -54,10 +54,10 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::sync::{Notify, oneshot};
 use tokio::time;
 
-pub use clients::{Client, Clients, Memory};
+pub use clients::{Client, Clients, Memory, choose_to_close};
 pub use clock::coarse_time;
 pub use commands::REDIS_VERSION;
-pub use config::{ClientOptions, Config};
+pub use config::{CONNECTION_BYTES, ClientOptions, Config, TLS_CONNECTION_BYTES};
 pub use connection::Requests;
 pub use info::Info;
 pub use open_files::{OpenFileLimitError, raise_open_file_limit};

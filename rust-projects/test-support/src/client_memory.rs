@@ -51,8 +51,8 @@ pub fn check_client_memory_budget(port: u16, process: u32) {
         });
         assert_eq!(call(&mut small_client, &["EXISTS", "k"]), Reply::Integer(1));
         drop(clients);
-        until("the whole budget is free", || {
-            (info_number(port, "mem_clients_normal") == 0).then_some(())
+        until("only the small connections use the budget", || {
+            (info_number(port, "mem_clients_normal") <= 128 << 10).then_some(())
         });
     }
     let grown = memory_bytes(process, "VmHWM").saturating_sub(before) >> 20;

@@ -208,6 +208,7 @@ impl Config {
         resp_server::Config {
             port,
             max_connections: self.max_connections,
+            connection_bytes: resp_server::CONNECTION_BYTES,
             idle_timeout: self.idle_timeout,
             password: self.password.clone(),
             limits: wire::Limits {

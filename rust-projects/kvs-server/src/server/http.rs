@@ -4,11 +4,12 @@
 
 use std::collections::VecDeque;
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use resp_server::prometheus::{CONTENT_TYPE, Page};
-use resp_server::{WEB_PAGE_REFUSAL, is_from_web_page, values};
+use resp_server::{WEB_PAGE_REFUSAL, choose_to_close, is_from_web_page, values};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
@@ -17,8 +18,8 @@ use tokio::time;
 use super::Shared;
 use super::host::ServerHost;
 
-/// Maximum number of connections. A further connection replaces the oldest one.
-const MAX_CONNECTIONS: usize = 16;
+/// Maximum number of connections. A further connection replaces an old one.
+const MAX_CONNECTIONS: usize = 256;
 const MAX_REQUEST_BYTES: usize = 16 << 10;
 const MAX_HEADERS: usize = 64;
 /// Time for a whole request and its response.
@@ -28,22 +29,23 @@ const ACCEPT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// Serves the pages until the runtime ends. `is_loopback` is true if `listener` has a loopback address.
 pub(super) async fn serve(listener: TcpListener, is_loopback: bool, shared: Arc<Shared>) {
-    let mut tasks = VecDeque::<JoinHandle<_>>::new();
+    let mut tasks = VecDeque::<(IpAddr, JoinHandle<_>)>::new();
     loop {
-        let Ok((socket, _)) = listener.accept().await else {
+        let Ok((socket, peer)) = listener.accept().await else {
             time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
-        tasks.retain(|task| !task.is_finished());
+        tasks.retain(|(_, task)| !task.is_finished());
         if tasks.len() == MAX_CONNECTIONS
-            && let Some(oldest) = tasks.pop_front()
+            && let Some(index) = choose_to_close(tasks.iter().map(|(peer, _)| *peer))
+            && let Some((_, old)) = tasks.remove(index)
         {
-            oldest.abort();
+            old.abort();
             // Wait until its socket is closed. Errors concern only that client.
-            let _ = oldest.await;
+            let _ = old.await;
         }
         let answer = answer(socket, is_loopback, Arc::clone(&shared));
-        tasks.push_back(tokio::spawn(time::timeout(TIMEOUT, answer)));
+        tasks.push_back((peer.ip(), tokio::spawn(time::timeout(TIMEOUT, answer))));
     }
 }
 

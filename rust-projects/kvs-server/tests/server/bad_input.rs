@@ -295,3 +295,20 @@ fn ten_thousand_idle_connections_take_little_memory() {
     );
     is_alive(&server);
 }
+
+#[test]
+fn memory_budget_limits_the_number_of_connections() {
+    let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
+    let mut first = server.raw();
+    first.ask(b"PING\r\n", b"+PONG\r\n");
+    let others = (0..400).map(|_| {
+        let mut raw = server.raw();
+        raw.send(b"PING\r\n");
+        let mut reply = [0];
+        let is_served = raw.stream.read_exact(&mut reply).is_ok() && reply == *b"+";
+        is_served.then_some(raw)
+    });
+    let served: Vec<_> = others.flatten().collect();
+    assert!((370..384).contains(&served.len()), "{}", served.len());
+    first.ask(b"PING\r\n", b"+PONG\r\n");
+}

@@ -1,5 +1,6 @@
 //! Tests of the commands, metrics and log lines for operators.
 
+use std::io::Write;
 use std::net::TcpStream;
 
 use serde_json::{Value, json};
@@ -104,8 +105,17 @@ fn metrics_port_refuses_web_pages_and_invalid_requests() {
 fn idle_connections_do_not_block_the_metrics_port() {
     let (server, _dir) = Server::in_memory(&["--metrics-addr=127.0.0.1:0"]);
     let addr = ("127.0.0.1", metrics_port(&server));
-    let _idle: Vec<_> = (0..50).map(|_| TcpStream::connect(addr).unwrap()).collect();
+    let connect = |_| TcpStream::connect(addr).unwrap();
+    let _before: Vec<_> = (0..300).map(connect).collect();
+    let mut probe = connect(0);
+    let _after: Vec<_> = (0..100).map(connect).collect();
     assert_eq!(http_get(addr, "/livez").unwrap(), (200, "ok\n".to_owned()));
+    probe
+        .set_read_timeout(Some(test_support::DEADLINE))
+        .unwrap();
+    probe.write_all(b"GET /livez HTTP/1.1\r\n\r\n").unwrap();
+    let response = std::io::read_to_string(probe).unwrap();
+    assert!(response.ends_with("ok\n"), "{response}");
 }
 
 #[test]

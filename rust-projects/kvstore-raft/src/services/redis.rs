@@ -62,6 +62,10 @@ pub(crate) async fn serve(
 ) {
     let config = resp_server::Config {
         max_connections,
+        connection_bytes: match guard.client_tls {
+            None => resp_server::CONNECTION_BYTES,
+            Some(_) => resp_server::TLS_CONNECTION_BYTES,
+        },
         options,
         port: listener.local_addr().map_or(0, |addr| addr.port()),
         idle_timeout: None,
