@@ -685,7 +685,8 @@ mod tests {
             inbox,
             incoming,
             Instant::now(),
-        );
+        )
+        .unwrap();
 
         let (answer, mut answered) = ResponseSender::queued_ago(MAX_STALE_READ_WAIT);
         let request = vec![vec!["GET".into(), "key".into()]];
