@@ -59,13 +59,7 @@ impl Request for Commit {
 
     fn decide(&self, columns: MvccReader<'_>) -> Result<Decided<Self::Reply>> {
         let (start_ts, commit_ts) = (self.start_ts, self.commit_ts);
-        if commit_ts <= start_ts {
-            return Err(Refusal::InvalidCommitTs {
-                start_ts,
-                commit_ts,
-            }
-            .into());
-        }
+        check_order(start_ts, commit_ts)?;
         let mut draft = Draft::new(columns);
         let (mut at, mut committed_at) = (commit_ts, commit_ts);
         // The primary named by the previous lock. All locks of a transaction usually name the same primary, so it is checked only once.
@@ -101,6 +95,18 @@ impl Request for Commit {
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }
+}
+
+/// Refuses a commit at or before the start of the transaction. Such a commit would change what earlier snapshots contain.
+fn check_order(start_ts: Timestamp, commit_ts: Timestamp) -> Result<()> {
+    if commit_ts <= start_ts {
+        return Err(Refusal::InvalidCommitTs {
+            start_ts,
+            commit_ts,
+        }
+        .into());
+    }
+    Ok(())
 }
 
 /// Checks that `key` may be committed, and returns the primary's commit timestamp if it has one. The primary must be committed, or be part
@@ -194,6 +200,7 @@ pub(crate) fn record_commit(
         }
         .into());
     }
+    check_order(lock.start_ts, commit_ts)?;
     // Write no record for a pessimistic lock: its key was not prewritten, so the transaction does not change the key.
     if let Some(kind) = lock.kind.write_kind() {
         let mut write = Write::new(kind, lock.start_ts, lock.short_value.clone());
