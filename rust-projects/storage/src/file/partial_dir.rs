@@ -61,8 +61,7 @@ impl PartialDir {
         }
         if exists {
             require_empty(&target)?;
-            // Other users must not replace the files. This fails for a mount point of another user, who then decides on access.
-            let _ = fs::set_permissions(&target, fs::Permissions::from_mode(0o700));
+            restrict_to_owner(&target)?;
         }
         let lock = exists.then(|| RealFs.lock_dir(&target)).transpose()?;
         RealFs.create_dir_all(parent(&path))?;
@@ -117,6 +116,16 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>> {
     let mut names = names.collect::<Result<Vec<PathBuf>>>()?;
     names.sort();
     Ok(names)
+}
+
+/// Keeps other users from replacing the files in `dir`. Does nothing for a mount point of another user, who decides on access, or on a file
+/// system without permissions.
+fn restrict_to_owner(dir: &Path) -> Result<()> {
+    use io::ErrorKind::{PermissionDenied, Unsupported};
+    match fs::set_permissions(dir, fs::Permissions::from_mode(0o700)) {
+        Err(error) if matches!(error.kind(), PermissionDenied | Unsupported) => Ok(()),
+        result => result.map_err(|source| Error::io("set the permissions of", dir, source)),
+    }
 }
 
 fn require_empty(dir: &Path) -> Result<()> {

@@ -180,7 +180,11 @@ fn open(path: &Path, create: bool) -> Result<Arc<dyn File>> {
             return Err(error);
         }
         let found = path.symlink_metadata()?;
-        if found.is_file() && found.uid() == rustix::process::geteuid().as_raw() {
+        let dir = path.parent().unwrap_or(path);
+        if found.is_file()
+            && (found.uid() == rustix::process::geteuid().as_raw()
+                || found.uid() == owner_of_new_file(dir)?)
+        {
             // Do not remove the file: its name must exist at all times, also after a crash and on a full disk.
             options.create_new(false).truncate(true);
         } else {
