@@ -194,9 +194,9 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     // The requests for one set of pages wait for each other. Each port has its own set, so that the metrics port never waits for the
     // runtime of TiKV clients.
     let pages = || http::pages(inbox.clone(), config.election_timeout);
-    // The peer port has a fixed part of the memory, so that its clients cannot displace Redis clients.
-    let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 4);
-    limits.max_client_memory_mib -= limits.max_client_memory_mib / 4;
+    // The peer port has three eighths of the memory, so that its clients cannot displace Redis clients.
+    let (mut limits, peer_memory) = (config.clients, config.clients.client_memory_bytes() / 8 * 3);
+    limits.max_client_memory_mib -= (peer_memory >> 20) as u32;
     let max_peers = connections.peers;
     let gate = peer_gate(peer, pages(), &guard, &tikv, max_peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
@@ -342,7 +342,8 @@ fn peer_gate(
         blocks_tikv: guard.blocks_tikv,
         has_only_pages: false,
         max_connections,
-        max_memory_bytes,
+        max_memory_bytes: max_memory_bytes / 3 * 2,
+        max_buffer_bytes: max_memory_bytes / 3,
         client_runtime: runtime.handle.clone(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
@@ -358,6 +359,8 @@ fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize
         has_only_pages: true,
         max_connections,
         max_memory_bytes: MONITORING_MEMORY_BYTES,
+        // The few connections need no further limit.
+        max_buffer_bytes: usize::MAX,
         client_runtime: Handle::current(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),

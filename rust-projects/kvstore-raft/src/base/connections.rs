@@ -4,6 +4,9 @@
 //! listener's connections, and a further quarter is reserved for the members of the cluster. Pending connections use all that is left. The
 //! listener closes a pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member can always connect,
 //! however many connections other programs keep open.
+//!
+//! The memory for the buffers of clients is limited in the same way: admitted clients get three quarters of it, and pending ones are closed to
+//! make room.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -51,6 +54,9 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// The connections of one listener.
 pub(super) struct Table {
     max_connections: usize,
+    max_buffer_bytes: usize,
+    /// Bytes that the open connections have reserved with [`Connection::reserve_buffers`].
+    buffer_bytes: AtomicUsize,
     /// Bytes of all [`Reservation`]s.
     memory: AtomicUsize,
     open: Mutex<Open>,
@@ -69,21 +75,26 @@ impl Open {
     ///
     /// Looks only at the older half of the connections. So a new connection has time for its handshake, even if a flood comes from the same address.
     /// Repeats this for a 64th of the connections, because a search for each new connection would be slower than a flood.
-    fn make_room(&mut self) {
+    ///
+    /// Considers only connections for which `may_close` is true. Returns false if there is none.
+    fn make_room(&mut self, may_close: fn(&Connection) -> bool) -> bool {
         let mut by_address = BTreeMap::<IpAddr, usize>::new();
-        let older = &self.pending[..self.pending.len().div_ceil(2)];
+        let pending = self.pending.iter().enumerate();
+        let candidates: Vec<_> = pending.filter(|(_, it)| may_close(it)).collect();
+        let total = candidates.len();
         let mut ranked = Vec::new();
-        for (index, connection) in older.iter().enumerate().rev() {
+        for &(index, connection) in candidates[..total.div_ceil(2)].iter().rev() {
             let count = by_address.entry(connection.from.ip()).or_default();
             *count += 1;
             ranked.push((Reverse(*count), index));
         }
         ranked.sort_unstable();
-        ranked.truncate(self.pending.len().div_ceil(64));
+        ranked.truncate(total.div_ceil(64));
         ranked.sort_unstable_by_key(|&(_, index)| Reverse(index));
         for (_, index) in ranked {
             self.pending.remove(index).close();
         }
+        total > 0
     }
 }
 
@@ -96,9 +107,11 @@ fn remove(list: &mut Vec<Arc<Connection>>, connection: &Connection) -> Option<Ar
 }
 
 impl Table {
-    pub(super) fn new(max_connections: usize) -> Arc<Self> {
+    pub(super) fn new(max_connections: usize, max_buffer_bytes: usize) -> Arc<Self> {
         Arc::new(Self {
             max_connections,
+            max_buffer_bytes,
+            buffer_bytes: AtomicUsize::new(0),
             memory: AtomicUsize::new(0),
             open: Mutex::default(),
             lines: LogRateLimiter::default(),
@@ -121,13 +134,14 @@ impl Table {
             is_admitted: AtomicBool::new(false),
             knows_token: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
+            buffer_bytes: AtomicUsize::new(0),
             memory: AtomicUsize::new(0),
             stream: Mutex::new(Some((stream, Waker::noop().clone()))),
         });
         let mut open = lock(&self.open);
         open.pending.push(Arc::clone(&connection));
         if open.admitted.len() + open.pending.len() > self.max_connections {
-            open.make_room();
+            open.make_room(|_| true);
         }
         Socket {
             connection,
@@ -182,6 +196,7 @@ pub(crate) struct Connection {
     is_admitted: AtomicBool,
     knows_token: AtomicBool,
     is_closed: AtomicBool,
+    buffer_bytes: AtomicUsize,
     /// Bytes of this connection's [`Reservation`]s.
     memory: AtomicUsize,
     /// The stream, and the task that waits for it; `None` once the connection is closed.
@@ -196,13 +211,36 @@ impl Connection {
             .expect("the listener adds the connection to each request")
     }
 
+    /// Reserves `bytes` more for the buffers of this connection, until it is closed. If all connections then have too much, closes pending
+    /// ones, possibly this one.
+    pub(super) fn reserve_buffers(&self, bytes: usize) {
+        let table = &self.table;
+        let mut open = lock(&table.open);
+        table.buffer_bytes.fetch_add(bytes, Ordering::SeqCst);
+        self.buffer_bytes.fetch_add(bytes, Ordering::SeqCst);
+        while table.buffer_bytes.load(Ordering::SeqCst) > table.max_buffer_bytes
+            && open.make_room(|connection| connection.buffer_bytes() > 0)
+        {}
+    }
+
+    fn buffer_bytes(&self) -> usize {
+        self.buffer_bytes.load(Ordering::SeqCst)
+    }
+
+    fn release_buffers(&self) {
+        let bytes = self.buffer_bytes.swap(0, Ordering::SeqCst);
+        self.table.buffer_bytes.fetch_sub(bytes, Ordering::SeqCst);
+    }
+
     pub(super) fn admit_client(&self) {
-        self.admit(self.table.max_connections / 2);
+        let table = &self.table;
+        self.admit(table.max_connections / 2, table.max_buffer_bytes / 4 * 3);
     }
 
     /// Records that the other side has proved that it knows the cluster's token.
     pub(super) fn set_knows_token(&self) {
         self.knows_token.store(true, Ordering::Relaxed);
+        self.release_buffers();
         self.admit_member();
     }
 
@@ -213,18 +251,19 @@ impl Connection {
 
     /// Admits the connection of a member, even if clients have reached their limit on connections.
     pub(crate) fn admit_member(&self) {
-        self.admit(self.table.max_connections * 3 / 4);
+        self.admit(self.table.max_connections * 3 / 4, usize::MAX);
     }
 
-    fn admit(&self, max_admitted: usize) {
+    fn admit(&self, max_admitted: usize, max_buffer_bytes: usize) {
         if self.is_admitted.load(Ordering::Relaxed) {
             return;
         }
         let mut open = lock(&self.table.open);
-        if open.admitted.len() >= max_admitted {
+        let others: usize = open.admitted.iter().map(|it| it.buffer_bytes()).sum();
+        if open.admitted.len() >= max_admitted || others + self.buffer_bytes() > max_buffer_bytes {
             drop(open);
             if self.table.lines.lets_through("full") {
-                tracing::warn!(from = %self.from, "too many connections are open: closing each new client connection after a few seconds");
+                tracing::warn!(from = %self.from, "too many connections are open: closing each new client connection after a few seconds; check the clients, or raise --max-client-memory-mib and `ulimit -n`");
             }
         } else if let Some(this) = remove(&mut open.pending, self) {
             open.admitted.push(this);
@@ -277,6 +316,7 @@ impl Connection {
     /// Frees the file descriptor at once. The task of the connection gets an error.
     fn close(&self) {
         self.is_closed.store(true, Ordering::Relaxed);
+        self.release_buffers();
         let closed = lock(&self.stream).take();
         if let Some((_, task)) = closed {
             task.wake();
@@ -479,7 +519,7 @@ pub(crate) mod tests {
         let client = TcpStream::connect(listener.local_addr().unwrap()).await;
         let (stream, from) = listener.accept().await.unwrap();
         (
-            Table::new(8).open(stream, from, Instant::now()),
+            Table::new(8, usize::MAX).open(stream, from, Instant::now()),
             client.unwrap(),
         )
     }
@@ -491,7 +531,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn connection_without_a_request_is_closed_after_the_timeout() {
-        let table = Table::new(8);
+        let table = Table::new(8, usize::MAX);
         let sockets = connect(&table, 1, 2).await;
         sockets[1].connection.admit_client();
         table.close_overdue(sockets[0].connection.opened + PENDING_TIMEOUT / 2);
@@ -502,7 +542,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn flood_from_one_machine_closes_only_its_own_connections() {
-        let table = Table::new(4);
+        let table = Table::new(4, usize::MAX);
         let slow = connect(&table, 1, 1).await;
         let flood = connect(&table, 2, 40).await;
         assert_eq!(still_open(&slow), [0]);
@@ -511,7 +551,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn large_table_closes_several_connections_of_a_flood_at_once() {
-        let table = Table::new(130);
+        let table = Table::new(130, usize::MAX);
         let slow = connect(&table, 1, 2).await;
         let flood = connect(&table, 2, 129).await;
         assert_eq!(still_open(&slow), [0, 1]);
@@ -520,7 +560,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn flood_from_the_same_address_does_not_close_a_new_connection() {
-        let (table, mut idle) = (Table::new(8), Vec::new());
+        let (table, mut idle) = (Table::new(8, usize::MAX), Vec::new());
         for host in 10..18 {
             idle.extend(connect(&table, host, 1).await);
         }
@@ -531,7 +571,7 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn member_is_admitted_when_clients_use_all_connections() {
-        let table = Table::new(4);
+        let table = Table::new(4, usize::MAX);
         let clients = connect(&table, 1, 4).await;
         for client in &clients {
             client.connection.admit_client();
@@ -546,8 +586,25 @@ pub(crate) mod tests {
     }
 
     #[tokio::test]
+    async fn buffers_of_clients_are_limited_and_do_not_displace_members() {
+        let table = Table::new(100, 40);
+        let member = connect(&table, 1, 1).await;
+        let clients = connect(&table, 1, 6).await;
+        for client in &clients {
+            client.connection.reserve_buffers(10);
+            client.connection.admit_client();
+        }
+        assert_eq!(still_open(&member), [0]);
+        assert_eq!(still_open(&clients), [0, 1, 2, 5]);
+        table.close_overdue(Instant::now() + PENDING_TIMEOUT);
+        assert_eq!(still_open(&clients), [0, 1, 2]);
+        drop(clients);
+        assert_eq!(table.buffer_bytes.load(Ordering::SeqCst), 0);
+    }
+
+    #[tokio::test]
     async fn largest_connection_is_closed_when_memory_runs_out() {
-        let table = Table::new(8);
+        let table = Table::new(8, usize::MAX);
         let sockets = connect(&table, 1, 3).await;
         let held = [0, 1, 2].map(|index| Reservation::new(&sockets[index].connection));
         held[0].raise(30, 100).unwrap();

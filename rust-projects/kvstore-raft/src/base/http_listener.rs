@@ -5,7 +5,9 @@
 //! messages between nodes.
 
 use std::convert::Infallible;
+use std::future::ready;
 use std::net::SocketAddr;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -51,13 +53,16 @@ const MIN_WINDOW_BYTES: u32 = 128 << 10;
 const WINDOW_BYTES_PER_STREAM: u32 = 512;
 /// Maximum number of simultaneous requests of a member or a TiKV client. The client's library holds back further requests.
 const MAX_STREAMS: u32 = 1024;
-/// Maximum number of simultaneous requests on any other connection. The HTTP/2 server uses memory for a request before the gate can refuse
-/// or count it.
+/// Maximum number of simultaneous requests on any other connection.
 const MAX_STRANGER_STREAMS: u32 = 4;
-/// Number of simultaneous requests that the connections of all TiKV clients share.
-const SHARED_STREAMS: usize = 16 << 10;
+/// Memory of a connection without its window and its requests: the buffers of TLS and HTTP.
+const CONNECTION_BYTES: usize = 100 << 10;
+/// Memory that the HTTP/2 server keeps for a refused request until the client reads the reply.
+const STREAM_BYTES: usize = 1536;
 /// Number of simultaneous requests that a TiKV client may have even if all shared requests are in use.
 const MIN_STREAMS: u32 = 16;
+
+type Answer = Pin<Box<dyn Future<Output = Response> + Send>>;
 
 /// The queues for TLS handshakes. Members have their own, so that a flood of handshakes cannot keep them out.
 #[derive(Clone, Default)]
@@ -77,6 +82,8 @@ pub(crate) struct Gate {
     pub(crate) max_connections: usize,
     /// Memory for the requests and replies of all connections without the token.
     pub(crate) max_memory_bytes: usize,
+    /// Memory for the buffers of these connections.
+    pub(crate) max_buffer_bytes: usize,
     /// The runtime that serves the connections without the token.
     pub(crate) client_runtime: Handle,
     pub(crate) metrics: Arc<Metrics>,
@@ -86,9 +93,9 @@ pub(crate) struct Gate {
 impl Gate {
     /// Serves connections until the future is dropped. The extensions of each request contain its [`Connection`].
     pub(crate) async fn serve(self, listener: TcpListener) {
-        let table = Table::new(self.max_connections);
+        let table = Table::new(self.max_connections, self.max_buffer_bytes);
+        let shared_streams = Arc::new(shared_streams(self.max_buffer_bytes));
         let gate = Arc::new(self);
-        let shared_streams = Arc::new(Semaphore::new(SHARED_STREAMS));
         let turns = Queues::default();
         let mut connections = JoinSet::new();
         let mut checks = time::interval(Duration::from_secs(1));
@@ -143,6 +150,9 @@ impl Gate {
         };
         let window = MIN_WINDOW_BYTES.max(streams * WINDOW_BYTES_PER_STREAM);
         let window = (!connection.knows_token()).then_some(window);
+        if let Some(window) = window {
+            connection.reserve_buffers(window as usize + streams as usize * STREAM_BYTES);
+        }
         let mut server = auto::Builder::new(TokioExecutor::new());
         server.http1().max_buf_size(MAX_HEADER_BYTES);
         server
@@ -155,8 +165,8 @@ impl Gate {
             .max_header_list_size(MAX_HTTP2_HEADER_BYTES)
             .initial_connection_window_size(window);
         let service = hyper::service::service_fn(move |request: Request<Incoming>| {
-            let (gate, connection) = (Arc::clone(&self), Arc::clone(&connection));
-            async move { Ok::<_, Infallible>(gate.answer(request.map(Body::new), &connection).await) }
+            let answer = self.answer(request.map(Body::new), &connection);
+            async move { Ok::<_, Infallible>(answer.await) }
         });
         if let Err(error) = server.serve_connection(TokioIo::new(stream), service).await {
             tracing::debug!(%error, "a connection ended with an error");
@@ -172,10 +182,14 @@ impl Gate {
     ) -> Option<Box<dyn Stream>> {
         let credentials = &self.authenticator.credentials;
         let hello = socket.peek().await?;
+        let has_priority = self.authenticator.has_priority(&hello);
+        if !has_priority {
+            connection.reserve_buffers(CONNECTION_BYTES);
+        }
         if hello[0] != TLS_HANDSHAKE && !credentials.are_there() {
             return Some(Box::new(socket));
         }
-        let (turns, runtime) = match self.authenticator.has_priority(&hello) {
+        let (turns, runtime) = match has_priority {
             true => (turns.members, Handle::current()),
             false => (turns.strangers, self.client_runtime.clone()),
         };
@@ -196,26 +210,31 @@ impl Gate {
         Some(Box::new(stream))
     }
 
-    async fn answer(&self, mut request: Request, connection: &Arc<Connection>) -> Response {
+    /// Refuses or counts a request at once, so that no request waits for its task without being counted. The future computes the response.
+    fn answer(&self, mut request: Request, connection: &Arc<Connection>) -> Answer {
         request.extensions_mut().insert(Arc::clone(connection));
         let routes = self.routes.clone();
         if connection.knows_token() {
-            return routes.oneshot(request).await.into_response();
+            return Box::pin(async { routes.oneshot(request).await.into_response() });
         }
         if let Some(refusal) = self.refusal(&request, connection.from) {
-            return refusal;
+            return Box::pin(ready(refusal));
         }
         connection.admit_client();
-        let version = request.version();
-        let response = request_memory::answer(routes, request, connection, self.max_memory_bytes);
-        let response = match version {
-            Version::HTTP_2 => connection.while_open(response).await,
-            // An HTTP/1 client may close its side of the connection before it reads the reply.
-            _ => Some(response.await),
+        let (version, max_bytes) = (request.version(), self.max_memory_bytes);
+        let response = match request_memory::answer(routes, request, connection, max_bytes) {
+            Ok(response) => response,
+            Err(refusal) => return Box::pin(ready(refusal.into_http())),
         };
-        let response =
-            response.unwrap_or_else(|| Err(Status::cancelled("the connection is closed")));
-        response.unwrap_or_else(Status::into_http)
+        if version != Version::HTTP_2 {
+            // An HTTP/1 client may close its side of the connection before it reads the reply.
+            return Box::pin(response);
+        }
+        let connection = Arc::clone(connection);
+        Box::pin(async move {
+            let response = connection.while_open(response).await;
+            response.unwrap_or_else(|| Status::cancelled("the connection is closed").into_http())
+        })
     }
 
     /// Returns the refusal of a request whose connection has not proved that it knows the token; `None` if the request is allowed.
@@ -286,6 +305,12 @@ impl Gate {
     }
 }
 
+/// Returns the simultaneous requests that the connections of all TiKV clients share. They take a quarter of the memory for buffers.
+fn shared_streams(max_buffer_bytes: usize) -> Semaphore {
+    let streams = max_buffer_bytes / 4 / (STREAM_BYTES + WINDOW_BYTES_PER_STREAM as usize);
+    Semaphore::new(streams.min(u32::MAX as usize))
+}
+
 /// Takes an eighth of the free streams for a new connection. Returns the connection's limit, and a value that gives the streams back when it is
 /// dropped.
 fn take_streams(shared: &Semaphore) -> (u32, Option<SemaphorePermit<'_>>) {
@@ -325,6 +350,7 @@ mod tests {
             has_only_pages: false,
             max_connections: 8,
             max_memory_bytes: 64 << 20,
+            max_buffer_bytes: 128 << 20,
             client_runtime,
             metrics: Arc::default(),
             lines: LogRateLimiter::default(),
@@ -420,7 +446,7 @@ mod tests {
 
     #[test]
     fn connections_share_a_limited_number_of_streams() {
-        let shared = Semaphore::new(SHARED_STREAMS);
+        let shared = shared_streams(128 << 20);
         let connections: Vec<_> = (0..1000).map(|_| take_streams(&shared)).collect();
         let total: u32 = connections.iter().map(|(streams, _)| streams).sum();
         assert!(total < 33_000, "{total}");

@@ -27,14 +27,16 @@ type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 /// Passes a request to `routes`. All connections together may use `max_bytes`. Requests get only three quarters of it, so that there is
 /// room for their replies.
 ///
+/// The request is counted at once, not when the returned future is first polled.
+///
 /// # Errors
 /// There is no memory for the request.
-pub(super) async fn answer(
+pub(super) fn answer(
     routes: axum::Router,
     request: Request,
     connection: &Arc<Connection>,
     max_bytes: usize,
-) -> Result<Response, Status> {
+) -> Result<impl Future<Output = Response> + use<>, Status> {
     let max_request_bytes = max_bytes / 4 * 3;
     let reservation = Arc::new(Reservation::new(connection));
     reservation.raise(REQUEST_BYTES, max_request_bytes)?;
@@ -51,21 +53,24 @@ pub(super) async fn answer(
         reservation: Arc::clone(&reservation),
         max_bytes: max_request_bytes,
     });
-    let Ok(response) = routes.oneshot(request).await;
-    let mut response = response.map(|body| ReplyBody {
-        body,
-        first: None,
-        connection: Arc::clone(connection),
-        max_bytes,
-        _request: reservation,
-    });
-    let reply = response.body_mut();
-    // Count the reply now. The HTTP server may not ask for it while the client does not read.
-    if method != Method::Timestamps && !reply.is_end_stream() {
-        reply.first =
-            std::future::poll_fn(|context| Pin::new(&mut *reply).poll_frame(context)).await;
-    }
-    Ok(response.map(Body::new))
+    let connection = Arc::clone(connection);
+    Ok(async move {
+        let Ok(response) = routes.oneshot(request).await;
+        let mut response = response.map(|body| ReplyBody {
+            body,
+            first: None,
+            connection,
+            max_bytes,
+            _request: reservation,
+        });
+        let reply = response.body_mut();
+        // Count the reply now. The HTTP server may not ask for it while the client does not read.
+        if method != Method::Timestamps && !reply.is_end_stream() {
+            reply.first =
+                std::future::poll_fn(|context| Pin::new(&mut *reply).poll_frame(context)).await;
+        }
+        response.map(Body::new)
+    })
 }
 
 /// The gRPC methods that need special treatment.
@@ -227,14 +232,14 @@ mod tests {
         let body = [&[0], &length.to_be_bytes()[..], content].concat();
         let request = Request::post("/tikvpb.Tikv/RawBatchPut").body(body.into());
         let reply = answer(routes, request.unwrap(), connection, MAX_BYTES)
-            .await
-            .ok()?;
+            .ok()?
+            .await;
         reply.status().is_success().then(|| reply.into_body())
     }
 
     #[tokio::test]
     async fn incomplete_messages_and_decoded_lists_are_counted() {
-        let sockets = connect(&Table::new(8), 1, 1).await;
+        let sockets = connect(&Table::new(8, usize::MAX), 1, 1).await;
         let connection = &sockets[0].connection;
         assert!(
             echo(connection, u32::MAX, &vec![0; MAX_BYTES])
@@ -253,7 +258,7 @@ mod tests {
 
     #[tokio::test]
     async fn reply_is_counted_until_it_is_sent() {
-        let sockets = connect(&Table::new(8), 1, 1).await;
+        let sockets = connect(&Table::new(8, usize::MAX), 1, 1).await;
         let content = vec![0xff; 400_000];
         let ask = || echo(&sockets[0].connection, 400_000, &content);
         let unsent = to_bytes(ask().await.unwrap(), MAX_BYTES).await.unwrap();

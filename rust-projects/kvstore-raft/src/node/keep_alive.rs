@@ -100,6 +100,7 @@ pub(super) mod tests {
             has_only_pages: false,
             max_connections: 100,
             max_memory_bytes: 1 << 20,
+            max_buffer_bytes: usize::MAX,
             metrics: Arc::default(),
             client_runtime: tokio::runtime::Handle::current(),
             lines: Default::default(),
