@@ -26,6 +26,10 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: u64 = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
+/// Number of bytes after which a call of the handler gets no further request. Blank lines and padding take time, but the handler does not see them.
+const MAX_PARSED_BYTES: usize = 4 << 20;
+/// Number of bytes that an empty request counts as, in addition to its length.
+const EMPTY_REQUEST_BYTES: usize = 256;
 /// Time that a request may take on average. The time above it is *excess time*.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
 /// The duration of each call of the handler, divided by this number, always counts as excess time. Otherwise, the unused time of many tiny
@@ -80,6 +84,8 @@ pub struct Requests {
     error: Option<ProtocolError>,
     /// Number of requests that the handler has taken in its current call.
     taken: u32,
+    /// Number of bytes that were parsed in the handler's current call.
+    parsed_bytes: usize,
 }
 
 impl Requests {
@@ -100,6 +106,7 @@ impl Requests {
             delayed: None,
             error: None,
             taken: 0,
+            parsed_bytes: 0,
         }
     }
 
@@ -130,14 +137,32 @@ impl Requests {
         }
     }
 
-    /// Returns the next request, or `None` if it has not arrived completely or contains a password that must wait.
+    #[inline]
+    fn parse(&mut self) -> Result<Option<Request>, ProtocolError> {
+        while self.parsed_bytes < MAX_PARSED_BYTES {
+            let before = self.input.len();
+            let Some(request) = self.parser.parse_any(&mut self.input)? else {
+                break;
+            };
+            self.parsed_bytes += before - self.input.len();
+            if !request.args.is_empty() {
+                return Ok(Some(request));
+            }
+            self.parsed_bytes += EMPTY_REQUEST_BYTES;
+            self.parser.recycle(request);
+        }
+        Ok(None)
+    }
+
+    /// Returns the next request. Returns `None` if it has not arrived completely, contains a password that must wait, or is left for the
+    /// handler's next call.
     #[inline]
     pub fn take(&mut self) -> Option<Request> {
         if self.delayed.is_some() {
             let ready = self.delayed.take_if(|(_, delay)| delay.is_zero());
             return ready.map(|(request, _)| request);
         }
-        match self.parser.parse(&mut self.input) {
+        match self.parse() {
             Ok(Some(request)) if first_secret_argument(&request.args).is_some() => {
                 let Some(delay) = self.client.password_delay() else {
                     return Some(request);
@@ -245,8 +270,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
             if was_restricted && !self.requests.is_restricted {
                 self.client.set_authenticated();
             }
+            let is_paused = std::mem::take(&mut self.requests.parsed_bytes) >= MAX_PARSED_BYTES;
             if next == Next::Read {
-                next = self.finish_requests();
+                next = self.finish_requests(is_paused);
             }
             if self.requests.is_restricted {
                 self.restricted_reply_bytes += self.output.len();
@@ -299,8 +325,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
     }
 
-    /// Does the work that must wait until the handler has executed all requests that it can take. Returns the next action.
-    fn finish_requests(&mut self) -> Next {
+    /// Does the work that must wait until the handler has executed all requests that it can take. Returns the next action. `is_paused`
+    /// is true if requests may be left for the handler's next call.
+    fn finish_requests(&mut self, is_paused: bool) -> Next {
         if self.requests.delayed.is_none() {
             self.requests.shrink();
         }
@@ -313,6 +340,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<'a, S, H> {
         }
         match self.client.closes_after_reply.load(Ordering::Relaxed) {
             true => Next::Close,
+            false if is_paused => Next::Again,
             false => Next::Read,
         }
     }
@@ -602,6 +630,20 @@ mod tests {
                 .extend(format!("PING\n{login}\nPING\n").bytes());
             assert!(requests.take().is_some());
             assert_eq!([requests.take(), requests.take()], [None, None], "{login}");
+        }
+    }
+
+    #[test]
+    fn handler_gets_no_request_after_many_blank_lines_or_much_padding() {
+        let clients = Arc::new(Clients::new(Config::default(), Arc::default()));
+        let addr = ([127, 0, 0, 1], 1).into();
+        let client = Arc::new(Client::new(1, addr, addr, clients));
+        let padded = format!("PING{}\n", " ".repeat(60_000));
+        for (line, count) in [("\n", 100_000), ("*0\r\n", 100_000), (&padded, 200)] {
+            let mut requests = Requests::new(Arc::clone(&client));
+            requests.input.extend(line.repeat(count).bytes());
+            while requests.take().is_some() {}
+            assert!(requests.input.len() > line.len() * count / 2);
         }
     }
 

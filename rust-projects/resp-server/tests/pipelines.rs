@@ -154,6 +154,16 @@ fn client_can_send_large_requests_before_it_reads_any_reply() {
 }
 
 #[test]
+fn request_after_many_blank_lines_is_answered() {
+    let mut client = connect(start(10).0);
+    let input = "\n".repeat(200_000) + "last\n";
+    client.write_all(input.as_bytes()).unwrap();
+    let mut reply = [0; 10];
+    client.read_exact(&mut reply).unwrap();
+    assert_eq!(&reply, b"$4\r\nlast\r\n");
+}
+
+#[test]
 fn fast_sender_without_replies_stays_within_the_memory_budget() {
     let (addr, _) = start_handler(small_config(), || Slow);
     let mut client = connect(addr);

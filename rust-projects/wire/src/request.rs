@@ -199,7 +199,7 @@ impl RequestParser {
         }
     }
 
-    /// Removes the next request from the front of `buf` and returns it, or `None` if it is incomplete.
+    /// Removes the next request from the front of `buf` and returns it, or `None` if it is incomplete. Skips empty requests.
     ///
     /// Between calls, only append to `buf`.
     ///
@@ -208,6 +208,21 @@ impl RequestParser {
     /// [`ProtocolError`] if the stream is not RESP or exceeds the limits. Every later call returns the same error.
     #[inline]
     pub fn parse(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
+        loop {
+            match self.parse_any(buf)? {
+                Some(request) if request.args.is_empty() => self.recycle(request),
+                parsed => return Ok(parsed),
+            }
+        }
+    }
+
+    /// Like [`RequestParser::parse`], but also returns an empty request, such as a blank line. A server uses it to limit the time of one call.
+    ///
+    /// # Errors
+    ///
+    /// As [`RequestParser::parse`].
+    #[inline]
+    pub fn parse_any(&mut self, buf: &mut BytesMut) -> Result<Option<Request>, ProtocolError> {
         let parsed = self.advance(buf);
         if let Err(error) = parsed {
             self.state = State::Failed(error);
@@ -281,12 +296,13 @@ impl RequestParser {
             return Err(ProtocolError::InvalidMultibulkLength);
         }
         buf.advance(line_len);
-        if count > 0 {
-            self.request_bytes = 0;
-            self.promise(line_len)?;
-            self.args.reserve_exact(count.min(ARGS_RESERVED));
-            self.state = State::Header { missing: count };
+        self.request_bytes = 0;
+        if count == 0 {
+            return Ok(Progress::Complete);
         }
+        self.promise(line_len)?;
+        self.args.reserve_exact(count.min(ARGS_RESERVED));
+        self.state = State::Header { missing: count };
         Ok(Progress::Step)
     }
 
@@ -376,12 +392,7 @@ impl RequestParser {
             return Err(ProtocolError::Http);
         }
         self.request_bytes = line_len;
-        self.state = State::Start { scanned: 0 };
-        Ok(if self.args.is_empty() {
-            Progress::Step
-        } else {
-            Progress::Complete
-        })
+        Ok(Progress::Complete)
     }
 
     /// Parses the length line at the front, including its type byte.
