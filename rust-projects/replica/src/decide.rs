@@ -14,7 +14,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
-use commands::keyspace::{chunked_len_in, expiry_in};
+use commands::keyspace::{self, chunked_len_in, expiry_in};
 use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
@@ -185,6 +185,16 @@ fn reply_bytes(reply: &Reply) -> usize {
     }
 }
 
+/// Returns the size of changes in bytes, as it counts towards [`Bounds::written`].
+fn written_bytes(changes: &Batch, version: Version) -> usize {
+    let bytes = match version {
+        // Nodes of release 0.1 refuse no command for its range deletions.
+        Version::V0_1 => op_bytes,
+        _ => keyspace::op_bytes,
+    };
+    changes.ops().iter().map(bytes).sum()
+}
+
 /// Returns the size of a reply in bytes, as it counts towards [`Bounds::written`].
 fn write_reply_bytes(command: &Command<'_>, reply: &Reply, moment: Moment<'_>) -> usize {
     match command.is_write() {
@@ -256,7 +266,7 @@ pub(crate) fn apply(
         if !command.is_write() {
             read_room = read_room.saturating_sub(reply_bytes(&reply));
         }
-        let written_with_this = written + changes.ops().iter().map(op_bytes).sum::<usize>();
+        let written_with_this = written + written_bytes(&changes, moment.version);
         let replied_with_this = replied + write_reply_bytes(&command, &reply, moment);
         if written_with_this.max(replied_with_this) > bounds.written {
             refuses_blind |= command.is_blind() && moment.version > Version::V0_1;

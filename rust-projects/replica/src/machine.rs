@@ -22,7 +22,7 @@ use wire::Reply;
 use crate::backlog;
 use crate::chain::chain;
 use crate::codec::{Decoder, Malformed, put_len};
-use crate::decide::{self, Bounds, Decided, Moment, op_bytes};
+use crate::decide::{self, Bounds, Decided, Moment};
 use crate::record::{Body, Record, Request, RequestId};
 use crate::region::Region;
 use crate::registry::Registry;
@@ -315,7 +315,7 @@ impl Machine {
             self.watches.touch(changes);
             self.own.applied = entry.id;
             applied += 1;
-            bytes += changes.iter().map(op_bytes).sum::<usize>();
+            bytes += changes.iter().map(keyspace::op_bytes).sum::<usize>();
             if bytes + effects.read_bytes >= batch_bytes {
                 break;
             }

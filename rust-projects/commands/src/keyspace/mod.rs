@@ -60,6 +60,8 @@ const NEXT_ID_KEY: &[u8] = &[0xc0];
 /// Number of bytes added to the size of each record's key and value, to account for the memory that the server needs to find the
 /// record.
 const RECORD_OVERHEAD_BYTES: u64 = 64;
+/// Number of bytes that a range deletion counts as. Its bounds are short, but it takes as much time as a value of this size.
+const RANGE_DELETION_BYTES: usize = 1 << 10;
 /// Maximum number of expired keys to examine when keys are counted, so that counting is fast even if many keys expire at once.
 const MAX_EXPIRED_IN_COUNT: usize = 100;
 
@@ -109,12 +111,12 @@ pub(crate) fn clear_new_columns(batch: &mut Batch) {
     batch.delete_range(KeyRange::half_open(vec![Column::Heads as u8], end));
 }
 
-/// Returns the number of bytes by which a change counts towards the engine's limit on batches.
+/// Returns the number of bytes by which a change counts towards the limits on a request.
 pub fn op_bytes(op: &Op) -> usize {
     match op {
         Op::Put { key, value } => key.len() + value.len(),
         Op::Delete { key } => key.len(),
-        Op::DeleteRange { .. } => 2 * KEY_OVERHEAD_BYTES,
+        Op::DeleteRange { .. } => RANGE_DELETION_BYTES,
     }
 }
 

@@ -16,8 +16,9 @@ use std::cell::RefCell;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
 use bytes::Bytes;
+use commands::keyspace::op_bytes;
 use commands::{Connections, ServerInfo};
-use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Op, Reader, Result};
+use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Reader, Result};
 use wire::{Protocol, Reply};
 
 /// Number of pending changes at which they are submitted. Larger batches are not cheaper per command.
@@ -220,14 +221,6 @@ impl ServerInfo for View<'_> {
 
     fn version(&self) -> &'static str {
         self.host.version()
-    }
-}
-
-fn op_bytes(op: &Op) -> usize {
-    match op {
-        Op::Put { key, value } => key.len() + value.len(),
-        Op::Delete { key } => key.len(),
-        Op::DeleteRange { .. } => 0,
     }
 }
 

@@ -198,6 +198,17 @@ fn select_in_a_log_entry_lasts_until_the_end_of_the_entry() {
 }
 
 #[test]
+fn range_deletions_count_towards_the_limits_of_a_request_and_of_a_step() {
+    let mut machine = upgraded();
+    machine.bounds.written_before_command = 20_000;
+    let entries = [1, 2].map(|index| entry(index, SERVER, &["FLUSHALL"; 10]));
+    let (applied, _) = machine.apply(&entries, SERVER, BOOT, 20_000).unwrap();
+    assert_eq!(applied, 1);
+    let replies = apply(&mut machine, &entries[1..]);
+    assert_eq!(replies.iter().position(is_refused), Some(4));
+}
+
+#[test]
 fn request_cannot_copy_a_value_without_limit() {
     let mut machine = upgraded();
     machine.bounds.written_before_command = 250;
