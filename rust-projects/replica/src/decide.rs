@@ -162,7 +162,7 @@ pub(crate) fn read(
             }
             Err(refusal) => refusal,
         };
-        bytes += reply_bytes(&reply);
+        bytes += reply.memory_bytes();
         replies.push(reply);
         if bytes >= max_bytes || read_bytes() >= bounds.read_by_reads {
             break;
@@ -262,10 +262,10 @@ pub(crate) fn apply(
             replies.push(too_large("read", budget.max_bytes));
             continue;
         }
-        let reply = decided?;
-        if !command.is_write() {
-            read_room = read_room.saturating_sub(reply_bytes(&reply));
-        }
+        let reply = match command.is_write() {
+            true => decided?,
+            false => take_room(decided?, &mut read_room),
+        };
         let written_with_this = written + written_bytes(&changes, moment.version);
         let replied_with_this = replied + write_reply_bytes(&command, &reply, moment);
         if written_with_this.max(replied_with_this) > bounds.written {
@@ -286,6 +286,15 @@ pub(crate) fn apply(
         work: by_writes.read_bytes() + written,
         expired_from_ms: 0,
     })
+}
+
+/// Subtracts the size of `reply` from `room`, the memory for further replies in bytes. Returns an error instead if no room was left.
+fn take_room(reply: Reply, room: &mut usize) -> Reply {
+    if *room == 0 {
+        return Reply::error("ERR the replies are too large: send fewer commands at a time");
+    }
+    *room = room.saturating_sub(reply.memory_bytes());
+    reply
 }
 
 /// Executes a command of a log entry, and counts what it reads in `budget`.

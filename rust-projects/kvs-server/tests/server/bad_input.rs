@@ -199,9 +199,11 @@ fn changes_of_a_transaction_must_fit_into_the_memory_budget() {
     let (server, _dir) = Server::in_memory(&["--max-client-memory-mib", "16"]);
     let mut raw = server.raw();
     raw.set_large(1 << 20);
-    raw.send(format!("MULTI\r\n{}EXEC\r\n", "COPY k c REPLACE\r\n".repeat(20)).as_bytes());
-    raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(20)).as_bytes());
-    raw.expect(b"-ERR the transaction takes more than 16777216 bytes\r\n");
+    for (command, count) in [("COPY k c REPLACE\r\n", 20), ("FLUSHALL\r\n", 4000)] {
+        raw.send(format!("MULTI\r\n{}EXEC\r\n", command.repeat(count)).as_bytes());
+        raw.expect(format!("+OK\r\n{}", "+QUEUED\r\n".repeat(count)).as_bytes());
+        raw.expect(b"-ERR the transaction takes more than 16777216 bytes\r\n");
+    }
 }
 
 #[test]

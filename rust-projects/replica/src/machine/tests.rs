@@ -209,6 +209,17 @@ fn range_deletions_count_towards_the_limits_of_a_request_and_of_a_step() {
 }
 
 #[test]
+fn replies_without_values_count_towards_the_limit_on_replies() {
+    let mut machine = upgraded();
+    machine.bounds.read_replies = 10_000;
+    let help = vec![vec![Bytes::from("OBJECT"), "HELP".into()]; 100];
+    assert!(machine.read(&help, machine.time()).unwrap().replies.len() < 50);
+    let commands = [&["OBJECT HELP"; 100][..], &["SET a 1"]].concat();
+    let replies = apply(&mut machine, &[entry(1, SERVER, &commands)]);
+    assert!(is_refused(&replies[50]) && replies[100] == Reply::OK);
+}
+
+#[test]
 fn request_cannot_copy_a_value_without_limit() {
     let mut machine = upgraded();
     machine.bounds.written_before_command = 250;
