@@ -290,7 +290,8 @@ pub(crate) fn apply(
 
 /// Subtracts the size of `reply` from `room`, the memory for further replies in bytes. Returns an error instead if no room was left.
 fn take_room(reply: Reply, room: &mut usize) -> Reply {
-    if *room == 0 {
+    // SELECT has taken effect, so its reply must remain.
+    if *room == 0 && reply != Reply::OK {
         return Reply::error("ERR the replies are too large: send fewer commands at a time");
     }
     *room = room.saturating_sub(reply.memory_bytes());

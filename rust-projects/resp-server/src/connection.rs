@@ -26,7 +26,7 @@ const LINGER_TIMEOUT: Duration = Duration::from_secs(1);
 const LINGER_BYTES: u64 = 16 << 20;
 /// Maximum size of the buffer for replies that a busy connection keeps after sending them, in bytes.
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
-/// Number of bytes after which a call of the handler gets no further request. Blank lines and padding take time, but the handler does not see them.
+/// Maximum number of bytes to parse in one call of the handler. The handler cannot limit this itself, because it does not see blank lines or padding.
 const MAX_PARSED_BYTES: usize = 4 << 20;
 /// Number of bytes that an empty request counts as, in addition to its length.
 const EMPTY_REQUEST_BYTES: usize = 256;

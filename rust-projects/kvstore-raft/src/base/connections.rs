@@ -5,8 +5,8 @@
 //! listener closes a pending connection after [`PENDING_TIMEOUT`], or earlier to make room for a new one. So a member can always connect,
 //! however many connections other programs keep open.
 //!
-//! The memory for the buffers of clients is limited in the same way: admitted clients get three quarters of it, and pending ones are closed to
-//! make room.
+//! Admitted clients may use three quarters of the memory for buffers. If all of it is used, the listener closes pending connections. The
+//! buffers of members are not counted.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -73,7 +73,7 @@ struct Open {
 impl Open {
     /// Finds the IP address with the most pending connections, and closes the oldest of them. So a flood from one machine closes only its own connections.
     ///
-    /// Looks only at the older half of the connections. So a new connection has time for its handshake, even if a flood comes from the same address.
+    /// Closes only a connection in the older half. So a new connection has time for its handshake, even if a flood comes from the same address.
     /// Repeats this for a 64th of the connections, because a search for each new connection would be slower than a flood.
     ///
     /// Considers only connections for which `may_close` is true. Returns false if there is none.
@@ -83,10 +83,12 @@ impl Open {
         let candidates: Vec<_> = pending.filter(|(_, it)| may_close(it)).collect();
         let total = candidates.len();
         let mut ranked = Vec::new();
-        for &(index, connection) in candidates[..total.div_ceil(2)].iter().rev() {
+        for (position, &(index, connection)) in candidates.iter().enumerate().rev() {
             let count = by_address.entry(connection.from.ip()).or_default();
             *count += 1;
-            ranked.push((Reverse(*count), index));
+            if position < total.div_ceil(2) {
+                ranked.push((Reverse(*count), index));
+            }
         }
         ranked.sort_unstable();
         ranked.truncate(total.div_ceil(64));
@@ -228,8 +230,11 @@ impl Connection {
     }
 
     fn release_buffers(&self) {
-        let bytes = self.buffer_bytes.swap(0, Ordering::SeqCst);
-        self.table.buffer_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        // This runs for each message of a member, so it avoids the writes if possible.
+        if self.buffer_bytes() > 0 {
+            let bytes = self.buffer_bytes.swap(0, Ordering::SeqCst);
+            self.table.buffer_bytes.fetch_sub(bytes, Ordering::SeqCst);
+        }
     }
 
     pub(super) fn admit_client(&self) {
@@ -240,7 +245,6 @@ impl Connection {
     /// Records that the other side has proved that it knows the cluster's token.
     pub(super) fn set_knows_token(&self) {
         self.knows_token.store(true, Ordering::Relaxed);
-        self.release_buffers();
         self.admit_member();
     }
 
@@ -251,6 +255,7 @@ impl Connection {
 
     /// Admits the connection of a member, even if clients have reached their limit on connections.
     pub(crate) fn admit_member(&self) {
+        self.release_buffers();
         self.admit(self.table.max_connections * 3 / 4, usize::MAX);
     }
 
@@ -263,7 +268,7 @@ impl Connection {
         if open.admitted.len() >= max_admitted || others + self.buffer_bytes() > max_buffer_bytes {
             drop(open);
             if self.table.lines.lets_through("full") {
-                tracing::warn!(from = %self.from, "too many connections are open: closing each new client connection after a few seconds; check the clients, or raise --max-client-memory-mib and `ulimit -n`");
+                tracing::warn!(from = %self.from, "too many connections are open: closing each new client connection after a few seconds; the limit of the peer port depends on --max-client-memory-mib and `ulimit -n`");
             }
         } else if let Some(this) = remove(&mut open.pending, self) {
             open.admitted.push(this);
@@ -542,11 +547,13 @@ pub(crate) mod tests {
 
     #[tokio::test]
     async fn flood_from_one_machine_closes_only_its_own_connections() {
-        let table = Table::new(4, usize::MAX);
-        let slow = connect(&table, 1, 1).await;
-        let flood = connect(&table, 2, 40).await;
-        assert_eq!(still_open(&slow), [0]);
-        assert_eq!(still_open(&flood), [37, 38, 39]);
+        for max in [2, 4] {
+            let table = Table::new(max, usize::MAX);
+            let slow = connect(&table, 1, 1).await;
+            let flood = connect(&table, 2, 40).await;
+            assert_eq!(still_open(&slow), [0]);
+            assert_eq!(still_open(&flood), Vec::from_iter(41 - max..40));
+        }
     }
 
     #[tokio::test]
@@ -588,13 +595,16 @@ pub(crate) mod tests {
     #[tokio::test]
     async fn buffers_of_clients_are_limited_and_do_not_displace_members() {
         let table = Table::new(100, 40);
-        let member = connect(&table, 1, 1).await;
+        // The first member has not proved anything yet. The second is a node of release 0.1, which begins as a client.
+        let members = connect(&table, 1, 2).await;
+        members[1].connection.reserve_buffers(10);
+        members[1].connection.admit_member();
         let clients = connect(&table, 1, 6).await;
         for client in &clients {
             client.connection.reserve_buffers(10);
             client.connection.admit_client();
         }
-        assert_eq!(still_open(&member), [0]);
+        assert_eq!(still_open(&members), [0, 1]);
         assert_eq!(still_open(&clients), [0, 1, 2, 5]);
         table.close_overdue(Instant::now() + PENDING_TIMEOUT);
         assert_eq!(still_open(&clients), [0, 1, 2]);

@@ -214,9 +214,9 @@ fn replies_without_values_count_towards_the_limit_on_replies() {
     machine.bounds.read_replies = 10_000;
     let help = vec![vec![Bytes::from("OBJECT"), "HELP".into()]; 100];
     assert!(machine.read(&help, machine.time()).unwrap().replies.len() < 50);
-    let commands = [&["OBJECT HELP"; 100][..], &["SET a 1"]].concat();
+    let commands = [&["OBJECT HELP"; 100][..], &["SELECT 1", "SET a 1"]].concat();
     let replies = apply(&mut machine, &[entry(1, SERVER, &commands)]);
-    assert!(is_refused(&replies[50]) && replies[100] == Reply::OK);
+    assert!(is_refused(&replies[50]) && replies[100..] == [Reply::OK, Reply::OK]);
 }
 
 #[test]
