@@ -84,6 +84,8 @@ pub(crate) enum Command {
     Halo2(crate::outside::Forwarded),
     /// Prove any number of changes of a tree in one proof, with Nova; a separate program
     Fold(crate::outside::Forwarded),
+    /// Prove the result of a Rust program with RISC Zero, which needs no trusted setup; a separate program
+    Zkvm(crate::outside::Forwarded),
     /// Measure all proof systems that are built, and write a page that compares them
     #[command(after_help = crate::compare::EXAMPLES)]
     Compare(crate::compare::Compare),

@@ -28,7 +28,8 @@ pub(crate) enum CliError {
         source: io::Error,
     },
     #[error(
-        "`zk-prove {0}` is not built: run `cargo build --release --manifest-path zk-projects/systems/Cargo.toml` in the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory"
+        "`zk-prove {0}` is not built: run `cargo build --release` in the directory {directory} of the repository. If zk-prove is installed elsewhere, copy `zk-prove-{0}` to its directory",
+        directory = crate::outside::workspace(.0)
     )]
     NotBuilt(&'static str),
     #[error("cannot measure {system}: {problem}")]

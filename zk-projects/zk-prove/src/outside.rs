@@ -18,6 +18,14 @@ pub(crate) struct Forwarded {
     arguments: Vec<OsString>,
 }
 
+/// Returns the directory of the repository in which the program for `zk-prove COMMAND` is built.
+pub(crate) fn workspace(command: &str) -> &'static str {
+    match command {
+        "zkvm" => "zk-projects/systems/zkvm",
+        _ => "zk-projects/systems",
+    }
+}
+
 /// Returns the path of the program for `zk-prove COMMAND`. Looks beside this program, then in the repository in which this program was
 /// built, then in `PATH`.
 pub(crate) fn find(command: &'static str) -> Result<PathBuf, CliError> {

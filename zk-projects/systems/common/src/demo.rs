@@ -18,6 +18,7 @@ pub struct Demo {
     command: &'static str,
     directory: TempDir,
     json: bool,
+    has_keys: bool,
     steps: Vec<Value>,
 }
 
@@ -28,6 +29,7 @@ impl Demo {
             command,
             directory: tempfile::tempdir().context("cannot create a temporary directory")?,
             json,
+            has_keys: false,
             steps: Vec::new(),
         })
     }
@@ -53,19 +55,32 @@ impl Demo {
         self.step(arguments, false)
     }
 
-    /// Runs `setup`, `prove` with the options `inputs`, and `verify`. Then verifies the proof with one changed byte, and with one changed
-    /// digit in the public inputs. Creates `keys`, `proof.json`, `public.json`, `changed-proof.json` and `changed-public.json`.
+    /// Runs `setup`, `prove` with the options `inputs`, and [`Demo::verify_with_changes`]. Creates `keys`, `proof.json` and `public.json`.
     pub fn prove_and_verify(&mut self, inputs: &str) -> Result<()> {
         self.run("setup --out keys")?;
+        self.has_keys = true;
         self.run(&format!("prove --keys keys {inputs} --out ."))?;
-        self.run("verify --keys keys --proof proof.json --public public.json")?;
+        // Only the last digit of a number is changed, so that the number remains a field element.
+        self.verify_with_changes("verify --keys keys", |text, at| {
+            text[at + 1..].starts_with('"')
+        })
+    }
+
+    /// Runs the command `verify` for `proof.json` and `public.json`. Then runs it with one changed byte of the proof, and with one changed
+    /// digit of the public inputs at which `may_change` returns true. Creates `changed-proof.json` and `changed-public.json`.
+    pub fn verify_with_changes(
+        &mut self,
+        verify: &str,
+        may_change: impl Fn(&str, usize) -> bool,
+    ) -> Result<()> {
+        let command = |proof, public| format!("{verify} --proof {proof} --public {public}");
+        self.run(&command("proof.json", "public.json"))?;
         self.change_digit("proof.json", |text, at| {
             text.find("0x").is_some_and(|start| at > start)
         })?;
-        self.run_refused("verify --keys keys --proof changed-proof.json --public public.json")?;
-        // Only the last digit of a number is changed, so that the number remains a field element.
-        self.change_digit("public.json", |text, at| text[at + 1..].starts_with('"'))?;
-        self.run_refused("verify --keys keys --proof proof.json --public changed-public.json")
+        self.run_refused(&command("changed-proof.json", "public.json"))?;
+        self.change_digit("public.json", may_change)?;
+        self.run_refused(&command("proof.json", "changed-public.json"))
     }
 
     /// Copies a file to `changed-NAME`, and changes a random digit among those at which `allowed` returns true.
@@ -111,6 +126,10 @@ impl Demo {
     #[must_use]
     pub fn finish(self) -> Report {
         let text = "The valid proof was accepted, and every changed proof or input was refused.";
-        Report::new(text, json!({ "steps": self.steps })).with_key(proof::key::Origin::Insecure)
+        let report = Report::new(text, json!({ "steps": self.steps }));
+        match self.has_keys {
+            true => report.with_key(proof::key::Origin::Insecure),
+            false => report,
+        }
     }
 }

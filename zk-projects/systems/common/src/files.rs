@@ -12,7 +12,8 @@ use zeroize::Zeroizing;
 #[derive(Serialize, Deserialize)]
 struct ProofFile {
     protocol: String,
-    /// Hexadecimal, with the prefix `0x`.
+    /// Hexadecimal, with the prefix `0x`. The proofs of snarkjs do not have this field.
+    #[serde(default)]
     proof: String,
 }
 
@@ -69,16 +70,17 @@ pub fn write_proof(
 /// Reads the bytes of a proof from a file that [`write_proof`] wrote for the same protocol.
 pub fn read_proof(path: &Path, protocol: &str) -> Result<Vec<u8>> {
     let name = path.display();
-    let file: serde_json::Value = serde_json::from_slice(&read(path)?).unwrap_or_default();
-    let found = file["protocol"]
-        .as_str()
-        .with_context(|| format!("{name} is not a proof; are --proof and --public swapped?"))?;
+    let ProofFile {
+        protocol: found,
+        proof,
+    } = serde_json::from_slice(&read(path)?)
+        .map_err(|_| anyhow!("{name} is not a proof; are --proof and --public swapped?"))?;
     ensure!(
         found == protocol,
         "{name} is a proof for {found:?}, not for {protocol:?}: verify it with the command that created it"
     );
-    serde_json::from_value::<ProofFile>(file)
-        .ok()
-        .and_then(|file| hex::decode(file.proof.strip_prefix("0x")?).ok())
+    proof
+        .strip_prefix("0x")
+        .and_then(|digits| hex::decode(digits).ok())
         .with_context(|| format!("{name}: `proof` is not 0x followed by hexadecimal bytes"))
 }

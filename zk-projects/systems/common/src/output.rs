@@ -46,12 +46,19 @@ impl Report {
         }
     }
 
-    /// Creates the result of a command that wrote a proof of `bytes` bytes and its public inputs to `files`.
-    pub fn proved(files: &[PathBuf; 2], bytes: usize, loading_ms: f64, proving_ms: f64) -> Self {
+    /// Creates the result of a command that wrote a proof of `bytes` bytes and its public inputs to `files`. `loading_ms` is the time to
+    /// load the key, if the system has one.
+    pub fn proved(
+        files: &[PathBuf; 2],
+        bytes: usize,
+        loading_ms: Option<f64>,
+        proving_ms: f64,
+    ) -> Self {
+        let key = loading_ms.map_or_else(String::new, |ms| format!("key {ms} ms, "));
         let [proof, public] = files.each_ref().map(|file| file.to_string_lossy());
         Self::new(
             format!(
-                "proved and verified: {proof}, {public}\n{bytes} bytes; key {loading_ms} ms, proof {proving_ms} ms"
+                "proved and verified: {proof}, {public}\n{bytes} bytes; {key}proof {proving_ms:.1} ms"
             ),
             json!({
                 "proof": proof,

@@ -64,6 +64,7 @@ pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
         Command::Noir(_) => Err(CliError::WithoutNoir),
         Command::Halo2(rest) => Err(crate::outside::run("halo2", &rest, arguments.json)),
         Command::Fold(rest) => Err(crate::outside::run("fold", &rest, arguments.json)),
+        Command::Zkvm(rest) => Err(crate::outside::run("zkvm", &rest, arguments.json)),
         Command::Compare(options) => crate::compare::run(&options, output),
         Command::Demo { app } => crate::demo::run(app.as_deref(), output),
         Command::New(arguments) => new::run(&arguments, output),

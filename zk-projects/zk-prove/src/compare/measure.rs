@@ -90,10 +90,17 @@ impl<'a> Runner<'a> {
     /// Creates keys and proofs. Fails unless another process accepts the proof, and refuses it for a changed public input.
     pub(super) fn measure(&self) -> Result<Costs, CliError> {
         let (statement, input) = (self.system.statement, self.system.input_option);
-        let setup = self.succeed(&format!("setup {statement} --out keys"))?;
-        let prove = format!("prove {statement} --keys keys {input} input --out .");
+        let (setup, keys) = match self.system.has_keys {
+            true => (
+                Some(self.succeed(&format!("setup {statement} --out keys"))?),
+                "--keys keys",
+            ),
+            false => (None, ""),
+        };
+        let of_setup = |field| setup.as_ref()?.number(field);
+        let prove = format!("prove {statement} {keys} {input} input --out .");
         let proofs = self.repeat(|| self.succeed(&prove))?;
-        let files = "--keys keys --proof proof.json --public";
+        let files = format!("{keys} --proof proof.json --public");
         let verify = format!("verify {statement} {files} public.json");
         let verdicts = self.repeat(|| self.succeed(&verify))?;
         self.change_public_input()?;
@@ -105,7 +112,7 @@ impl<'a> Runner<'a> {
 
         let of_proofs = |value: fn(&Run) -> Option<f64>| median(proofs.iter().filter_map(value));
         let mut costs = Costs {
-            setup_ms: Some(setup.elapsed_ms),
+            setup_ms: setup.as_ref().map(|setup| setup.elapsed_ms),
             loading_ms: of_proofs(|run| run.number("loading_ms")),
             proving_ms: of_proofs(|run| {
                 Some(run.number("proving_ms")? + run.number("witness_ms").unwrap_or(0.0))
@@ -114,8 +121,8 @@ impl<'a> Runner<'a> {
             memory_bytes: of_proofs(|run| run.memory_bytes),
             verifying_ms: median(verdicts.iter().filter_map(|run| run.number("verifying_ms"))),
             proof_bytes: of_proofs(|run| run.number("proof_bytes")),
-            proving_key_bytes: setup.number("proving_key_bytes"),
-            verifying_key_bytes: setup.number("verifying_key_bytes"),
+            proving_key_bytes: of_setup("proving_key_bytes"),
+            verifying_key_bytes: of_setup("verifying_key_bytes"),
             ..Costs::default()
         };
         match self.system.contract {

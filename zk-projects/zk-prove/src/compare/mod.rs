@@ -23,9 +23,10 @@ Examples:
   zk-prove compare                               # writes comparison.html
   zk-prove compare --leaves 1,10 --out costs.md  # writes costs.md and plots/systems-*.svg
 
-To include Noir, Halo2 and folding, run these commands in the repository first:
+To include Noir, Halo2, folding and the zkVM, run these commands in the repository first:
   cargo build --release --bin zk-prove --features noir
-  cargo build --release --manifest-path zk-projects/systems/Cargo.toml";
+  cargo build --release --manifest-path zk-projects/systems/Cargo.toml
+  (cd zk-projects/systems/zkvm && cargo build --release)";
 
 #[derive(Debug, Args)]
 pub(crate) struct Compare {

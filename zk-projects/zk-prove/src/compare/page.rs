@@ -11,7 +11,9 @@ const TITLE: &str = "Proof systems compared";
 
 const STATEMENT: &str = "Groth16, Noir and Halo2 prove the statement `merkle-proof` for the same random input: a member of a tree with 2^32 \
     leaves sends a message without showing which member it is. Nova proves another statement about the same tree: a list of new leaves \
-    leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof.";
+    leads from one root to another. Each of its leaves needs two paths, which is twice the work of a membership proof. \
+    RISC Zero proves a much smaller statement: the prover knows 32 bytes with a certain SHA-256 digest. The tree's hash function, \
+    Poseidon over BN254, would be far too slow on its 32-bit processor.";
 
 const METHOD: &str = "Each command ran in a process of its own. Every proof was accepted by a separate process, and refused for a changed \
     public input. The time to prove includes the witness and one verification, but not loading the key. Processor time and memory are \
@@ -19,7 +21,7 @@ const METHOD: &str = "Each command ran in a process of its own. Every proof was 
 
 const KEYS: &str = "The setup here creates development keys; a ceremony takes longer. Halo2 and Nova store only the powers of tau, and \
     compute their keys when they load them. The lines are those of the circuit's source files. Groth16, Noir and Nova take Poseidon \
-    from a library, which is not counted; for Halo2, it is part of the circuit.";
+    from a library, which is not counted; for Halo2, it is part of the circuit. RISC Zero takes SHA-256 from a library.";
 
 const CHOICES: [&str; 5] = [
     "Choose Groth16 if a contract verifies many proofs of a circuit that rarely changes. It has the smallest proofs and needs the least \
@@ -30,8 +32,9 @@ const CHOICES: [&str; 5] = [
      some computations much cheaper than in R1CS, but the circuit is more work to write, and proofs and gas are larger.",
     "Choose folding (Nova) if one party repeats the same step many times. The proof has the same size for any number of steps, and the \
      prover's memory hardly grows. The prover sees the secrets of all steps, and there is no verifier contract.",
-    "All of them rely on elliptic curves and on a trusted setup. Transparent systems (STARKs, FRI) need only hash functions, but their \
-     proofs have hundreds of kilobytes.",
+    "Choose a zkVM (RISC Zero) if the statement is existing Rust code, or if you cannot accept a trusted setup. Its proofs (STARKs) rely \
+     only on hash functions, not on elliptic curves. Proving is much slower, and a proof has hundreds of kilobytes. In the version \
+     that is used here, the proofs can reveal information about the input.",
 ];
 
 /// A part of the page. In texts, backticks enclose code.
@@ -70,13 +73,13 @@ const PROOF_COLUMNS: [Column; 7] = [
 
 const KEY_COLUMNS: [Column; 7] = [
     ("trusted setup", |row| row.system.trust.to_owned()),
-    ("setup", |row| cell(row.costs.setup_ms, time)),
-    ("load key", |row| cell(row.costs.loading_ms, time)),
+    ("setup", |row| of_key(row, row.costs.setup_ms, time)),
+    ("load key", |row| of_key(row, row.costs.loading_ms, time)),
     ("proving key", |row| {
-        cell(row.costs.proving_key_bytes, bytes)
+        of_key(row, row.costs.proving_key_bytes, bytes)
     }),
     ("verifying key", |row| {
-        cell(row.costs.verifying_key_bytes, bytes)
+        of_key(row, row.costs.verifying_key_bytes, bytes)
     }),
     ("lines", |row| row.system.lines.to_string()),
     ("library", |row| row.system.library.to_owned()),
@@ -84,6 +87,13 @@ const KEY_COLUMNS: [Column; 7] = [
 
 fn cell(value: Option<f64>, format: fn(f64) -> String) -> String {
     value.map_or_else(|| "unknown".to_owned(), format)
+}
+
+fn of_key(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String {
+    match row.system.has_keys {
+        true => cell(value, format),
+        false => "no keys".to_owned(),
+    }
 }
 
 fn on_chain(row: &Row, value: Option<f64>, format: fn(f64) -> String) -> String {

@@ -30,7 +30,7 @@ pub(super) struct System {
     pub(super) name: String,
     pub(super) trust: &'static str,
     pub(super) library: &'static str,
-    /// Lines of code of the circuit.
+    /// Lines of code of the circuit or program.
     pub(super) lines: usize,
     #[serde(skip)]
     pub(super) program: PathBuf,
@@ -50,6 +50,9 @@ pub(super) struct System {
     pub(super) input: String,
     #[serde(skip)]
     pub(super) contract: Contract,
+    /// False if the system has no command `setup`.
+    #[serde(skip)]
+    pub(super) has_keys: bool,
 }
 
 /// Returns the systems that are built, and a remedy for each of the others. `input` is an input document of [`STATEMENT`].
@@ -69,6 +72,7 @@ pub(super) fn built(input: &str, leaves: &[u32]) -> Result<(Vec<System>, Vec<Str
     if let Some(program) = find("fold") {
         systems.extend(leaves.iter().map(|count| folding(program.clone(), *count)));
     }
+    systems.extend(find("zkvm").map(zkvm));
     Ok((systems, missing))
 }
 
@@ -85,6 +89,7 @@ fn groth16(program: PathBuf, input: &str) -> System {
         input_option: "--input",
         input: input.to_owned(),
         contract: Contract::Groth16,
+        has_keys: true,
     }
 }
 
@@ -120,6 +125,7 @@ fn halo2(program: PathBuf, input: &str) -> System {
         input_option: "--input",
         input: input.to_owned(),
         contract: Contract::Call,
+        has_keys: true,
     }
 }
 
@@ -140,6 +146,26 @@ fn folding(program: PathBuf, count: u32) -> System {
         input_option: "--leaves",
         input: (0..count).map(leaf).collect(),
         contract: Contract::None,
+        has_keys: true,
+    }
+}
+
+fn zkvm(program: PathBuf) -> System {
+    System {
+        name: "RISC Zero".to_owned(),
+        trust: "none",
+        library: "risc0-zkvm",
+        lines: lines(include_str!(
+            "../../../systems/zkvm/guest/src/bin/preimage.rs"
+        )),
+        program,
+        group: "",
+        compiled: &[],
+        statement: "preimage",
+        input_option: "--input",
+        input: format!("{:032x}", u128::rand(&mut OsRng)),
+        contract: Contract::None,
+        has_keys: false,
     }
 }
 

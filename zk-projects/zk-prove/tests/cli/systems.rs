@@ -27,13 +27,12 @@ fn run(directory: &TempDir, command: &str) -> Output {
 
 #[test]
 fn missing_system_says_how_to_build_it() {
-    let output = run(&installed(), "halo2 demo");
-    let errors = String::from_utf8(output.stderr).unwrap();
-    assert_eq!(output.status.code(), Some(1));
-    assert!(
-        errors.contains("zk-projects/systems/Cargo.toml"),
-        "{errors}"
-    );
+    for (command, directory) in [("halo2 demo", "systems "), ("zkvm demo", "systems/zkvm ")] {
+        let output = run(&installed(), command);
+        let errors = String::from_utf8(output.stderr).unwrap();
+        assert_eq!(output.status.code(), Some(1));
+        assert!(errors.contains(directory), "{errors}");
+    }
 }
 
 #[test]
