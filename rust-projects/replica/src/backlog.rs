@@ -22,6 +22,12 @@ pub(crate) fn allowance(request_bytes: usize) -> usize {
     (256 << 10) + 16 * request_bytes
 }
 
+/// Returns the work of `count` changes in addition to their size, in bytes. Each change takes as long as writing 1 KiB. The first 4096 changes
+/// are free, so that an ordinary pipeline is not expensive.
+pub(crate) fn work_for_changes(count: usize) -> usize {
+    count.saturating_sub(4096) << 10
+}
+
 impl Bounds {
     /// Returns limits that stop a request soon after its work has reached `allowance` bytes. The caller must discard the result of such a request.
     pub(crate) fn within(self, allowance: usize) -> Self {

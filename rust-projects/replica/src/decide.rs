@@ -19,6 +19,7 @@ use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
 
+use crate::backlog::work_for_changes;
 use crate::machine::MachineError;
 use crate::record::Request;
 
@@ -218,7 +219,7 @@ pub(crate) fn apply(
     is_answered: bool,
     batch: &mut Batch,
 ) -> Result<Decided, MachineError> {
-    let mut overlay = Overlay::new(reader);
+    let (mut overlay, earlier_changes) = (Overlay::new(reader), batch.len());
     let by_writes = Budget::for_writes(bounds);
     let by_reads = Budget::new(bounds.read_by_reads);
     let (mut database, mut refuses_blind) = (Database::default(), false);
@@ -283,7 +284,7 @@ pub(crate) fn apply(
     Ok(Decided {
         replies,
         read_bytes: by_writes.read_bytes() + by_reads.read_bytes(),
-        work: by_writes.read_bytes() + written,
+        work: by_writes.read_bytes() + written + work_for_changes(batch.len() - earlier_changes),
         expired_from_ms: 0,
     })
 }

@@ -316,7 +316,7 @@ impl Machine {
             self.own.applied = entry.id;
             applied += 1;
             bytes += changes.iter().map(keyspace::op_bytes).sum::<usize>();
-            if bytes + effects.read_bytes >= batch_bytes {
+            if bytes + backlog::work_for_changes(batch.len()) + effects.read_bytes >= batch_bytes {
                 break;
             }
         }
