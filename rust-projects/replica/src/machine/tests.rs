@@ -211,7 +211,7 @@ fn range_deletions_count_towards_the_limits_of_a_request_and_of_a_step() {
 #[test]
 fn write_of_many_short_keys_is_expensive_and_ends_a_step() {
     let mut machine = opened(Arc::new(MemoryEngine::new()));
-    machine.own.version = Version::LATEST;
+    (machine.own.version, machine.bounds) = (Version::LATEST, Bounds::default());
     let pairs: String = (0..10_000).map(|key| format!(" {key} v")).collect();
     let entries = [1, 2].map(|index| entry(index, SERVER, &[&format!("MSET{pairs}")]));
     let (applied, _) = machine.apply(&entries, SERVER, BOOT, 1 << 20).unwrap();
