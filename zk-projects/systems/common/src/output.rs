@@ -51,9 +51,10 @@ impl Report {
     pub fn proved(
         files: &[PathBuf; 2],
         bytes: usize,
-        loading_ms: Option<f64>,
+        loading_ms: impl Into<Option<f64>>,
         proving_ms: f64,
     ) -> Self {
+        let loading_ms = loading_ms.into();
         let key = loading_ms.map_or_else(String::new, |ms| format!("key {ms} ms, "));
         let [proof, public] = files.each_ref().map(|file| file.to_string_lossy());
         Self::new(

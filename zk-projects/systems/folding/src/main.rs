@@ -165,7 +165,7 @@ fn prove(keys: &Path, old: Option<&Path>, new: &Path, out: &Path) -> Result<Repo
     let proof = proof?;
     let public = serde_json::to_string_pretty(&claim)?;
     let written = files::write_proof(out, PROTOCOL, &proof, &public)?;
-    Ok(Report::proved(&written, proof.len(), Some(loading_ms), proving_ms).with_key(keys.origin))
+    Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
 }
 
 fn verify(keys: &Path, proof: &Path, public: &Path) -> Result<Report> {

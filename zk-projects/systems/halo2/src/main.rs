@@ -173,7 +173,7 @@ fn prove(keys: &Path, input: &Path, out: &Path) -> Result<Report> {
     let public = json::write_public(&Membership::public_inputs(&input.public));
     let written = files::write_proof(out, PROTOCOL, &proof, &public)?;
     let loading_ms = (loading_ms + computing_ms).round();
-    Ok(Report::proved(&written, proof.len(), Some(loading_ms), proving_ms).with_key(keys.origin))
+    Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
 }
 
 fn verify(claim: &Claim) -> Result<Report> {

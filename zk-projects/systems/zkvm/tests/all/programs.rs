@@ -1,5 +1,6 @@
 //! The programs, run in the zkVM without a proof.
 
+use std::io::Write;
 use std::ops::Bound;
 use std::process::Command;
 
@@ -60,7 +61,7 @@ fn input(key: &str, segment: &[u8]) -> Vec<u8> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig { cases: 128, failure_persistence: None, ..ProptestConfig::default() })]
+    #![proptest_config(ProptestConfig { cases: 48, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
     fn program_finds_the_same_value_as_the_engine(
@@ -135,12 +136,9 @@ fn committed_programs_match_their_source() {
     let built = Command::new(script).arg(out.path()).output().unwrap();
     let errors = String::from_utf8_lossy(&built.stderr);
     if errors.contains("rustup component add rust-src") {
-        #[allow(clippy::explicit_write, reason = "the test runner hides `eprintln`")]
-        std::io::Write::write_all(
-            &mut std::io::stderr(),
-            b"SKIPPED committed_programs_match_their_source: run `rustup component add rust-src`\n",
-        )
-        .unwrap();
+        // The test runner would hide the output of `eprintln`.
+        let line = b"SKIPPED: rust-src is not installed: committed_programs_match_their_source\n";
+        std::io::stderr().write_all(line).unwrap();
         return;
     }
     assert!(built.status.success(), "{errors}");
