@@ -3,7 +3,7 @@
 //! A short request such as `COPY a b` can read and write hundreds of megabytes. The leader does not know this when it proposes the request, because
 //! the cost depends on the entries before it. Thousands of such entries would block all servers for many minutes. So the state machine decides:
 //!
-//! - A request is *expensive* if its work, the bytes that it reads and writes, reaches its [`allowance`].
+//! - A request is *expensive* if its work reaches its [`allowance`]. The *work* is the bytes that it reads and writes, plus [`work_for_changes`].
 //! - The *backlog* is the work of all expensive requests since the last [`crate::record::Body::Advance`]. It is part of the replicated state.
 //! - From a backlog of [`MAX_BYTES`] on, the state machine stops each request at its allowance, and refuses it as busy.
 //! - The leader proposes `Advance` when it has applied a backlog of [`RESET_BYTES`], and only after it has applied its previous `Advance`.
