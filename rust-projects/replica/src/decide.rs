@@ -19,7 +19,7 @@ use commands::{Command, Context, Database, LocalState, Overlay, Version};
 use storage::{Batch, Direction, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader};
 use wire::Reply;
 
-use crate::backlog::work_for_changes;
+use crate::backlog::work_for_items;
 use crate::machine::MachineError;
 use crate::record::Request;
 
@@ -284,7 +284,7 @@ pub(crate) fn apply(
     Ok(Decided {
         replies,
         read_bytes: by_writes.read_bytes() + by_reads.read_bytes(),
-        work: by_writes.read_bytes() + written + work_for_changes(batch.len() - earlier_changes),
+        work: by_writes.read_bytes() + written + work_for_items(batch.len() - earlier_changes),
         expired_from_ms: 0,
     })
 }

@@ -316,7 +316,7 @@ impl Machine {
             self.own.applied = entry.id;
             applied += 1;
             bytes += changes.iter().map(keyspace::op_bytes).sum::<usize>();
-            if bytes + backlog::work_for_changes(batch.len()) + effects.read_bytes >= batch_bytes {
+            if bytes + backlog::work_for_items(batch.len()) + effects.read_bytes >= batch_bytes {
                 break;
             }
         }
@@ -464,6 +464,11 @@ impl Machine {
     ) -> Result<(), MachineError> {
         let (allowance, before) = (backlog::allowance(entry.size()), batch.len());
         let is_limited = self.own.backlog >= backlog::MAX_BYTES;
+        let known_work = backlog::work_for_arguments(request);
+        if is_limited && known_work >= allowance {
+            effects.refused.extend(awaited.map(|id| id.sequence));
+            return Ok(());
+        }
         let bounds = match is_limited {
             true => self.bounds.within(allowance),
             false => self.bounds,
@@ -476,14 +481,15 @@ impl Machine {
             Some(decided) => decided,
             None => decide::apply(request, reader, moment, bounds, awaited.is_some(), batch)?,
         };
-        effects.read_bytes += decided.read_bytes;
-        if decided.work >= allowance && self.own.version > Version::V0_1 {
+        effects.read_bytes += decided.read_bytes + known_work;
+        let work = decided.work + known_work;
+        if work >= allowance && self.own.version > Version::V0_1 {
             if is_limited {
                 batch.truncate(before);
                 effects.refused.extend(awaited.map(|id| id.sequence));
                 return Ok(());
             }
-            self.own.backlog += decided.work as u64;
+            self.own.backlog += work as u64;
         }
         if let Some(origin) = awaited {
             let replies = decided.replies;

@@ -379,6 +379,18 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn too_many_monitors_close_the_oldest() {
+        let (clients, all) = four_clients(1024);
+        all[1].set_monitoring(true);
+        for id in 100..132 {
+            assert!(closing(&clients).is_empty());
+            let peer = all[1].peer;
+            Arc::new(Client::new(id, peer, peer, Arc::clone(&clients))).set_monitoring(true);
+        }
+        assert_eq!(closing(&clients), [1]);
+    }
+
+    #[tokio::test]
     async fn monitor_copies_its_lines_in_small_parts() {
         let (_, all) = four_clients(10);
         let lines = [1, 2].map(|byte| vec![byte; MIB]);

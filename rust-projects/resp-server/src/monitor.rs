@@ -15,6 +15,8 @@ use tokio::sync::Notify;
 use crate::passwords::first_secret_argument;
 use crate::{Client, Memory, lock};
 
+/// Maximum number of monitors. Each of them adds to the time of every command, so a further one closes the oldest.
+const MAX_MONITORS: usize = 32;
 /// Size of the unsent lines at which the server closes a monitor, in bytes.
 const MAX_UNSENT_BYTES: usize = 32 << 20;
 /// Memory for one element of the queue of unsent lines, in bytes.
@@ -79,6 +81,10 @@ impl Client {
         let mut list = lock(&monitors.list);
         self.monitor.is_on.store(is_on, Ordering::Relaxed);
         if is_on {
+            if list.len() == MAX_MONITORS {
+                let oldest = list.remove(0);
+                self.clients.close(oldest.id());
+            }
             list.push(Arc::clone(self));
         } else {
             list.retain(|other| other.id() != self.id());

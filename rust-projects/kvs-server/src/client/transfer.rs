@@ -6,7 +6,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 
 use bytes::Bytes;
@@ -240,6 +240,14 @@ pub(super) fn export(
     if path.symlink_metadata().is_ok_and(|found| !found.is_file()) {
         return Err(Failure::Other(format!(
             "{} is not a regular file: pass another file, or `-` for standard output",
+            path.display()
+        )));
+    }
+    let mut start = [0; 2];
+    let read = File::open(path).and_then(|old| old.read_exact_at(&mut start, 0));
+    if read.is_ok() && start != *b"{\"" {
+        return Err(Failure::Other(format!(
+            "{} exists and is not an export: pass another file, or remove it",
             path.display()
         )));
     }

@@ -133,7 +133,8 @@ fn import_from_standard_input_stops_at_the_invalid_line() {
 fn failed_export_does_not_overwrite_the_existing_file() {
     let (server, dir) = Server::in_memory(&[]);
     let file = dir.path().join("pairs.jsonl");
-    fs::write(&file, "older").unwrap();
+    let older = r#"{"key":"older","value":""}"#;
+    fs::write(&file, older).unwrap();
     drop(server);
     let (gone, _dir) = Server::in_memory(&[]);
     let addr = gone.addr.to_string();
@@ -143,7 +144,19 @@ fn failed_export_does_not_overwrite_the_existing_file() {
         .output()
         .unwrap();
     assert_eq!(export.status.code(), Some(1));
-    assert_eq!(fs::read_to_string(&file).unwrap(), "older");
+    assert_eq!(fs::read_to_string(&file).unwrap(), older);
+}
+
+#[test]
+fn export_replaces_only_an_earlier_export() {
+    let (server, dir) = Server::in_memory(&[]);
+    let file = dir.path().join("file");
+    for (content, is_replaced) in [("a segment", false), (r#"{"key":"a"}"#, true), ("", true)] {
+        fs::write(&file, content).unwrap();
+        let export = client(&server, &["export", file.to_str().unwrap()]);
+        assert_eq!(export.status.success(), is_replaced, "{content}");
+        assert_eq!(fs::read(&file).unwrap().is_empty(), is_replaced);
+    }
 }
 
 /// As root, `export /dev/stdout` would replace this link.

@@ -220,6 +220,19 @@ fn write_of_many_short_keys_is_expensive_and_ends_a_step() {
 }
 
 #[test]
+fn write_with_many_arguments_is_expensive_even_if_it_changes_nothing() {
+    let mut machine = opened(Arc::new(MemoryEngine::new()));
+    (machine.own.version, machine.bounds) = (Version::LATEST, Bounds::default());
+    let commands = ["SET a 1 NO-SUCH-OPTION"; 10_000];
+    apply(&mut machine, &[entry(1, SERVER, &commands)]);
+    assert!(machine.own.backlog > 0);
+    machine.own.backlog = backlog::MAX_BYTES;
+    let entries = [entry(2, SERVER, &commands)];
+    let (_, effects) = machine.apply(&entries, SERVER, BOOT, 1).unwrap();
+    assert_eq!((effects.refused.len(), effects.read_bytes), (1, 0));
+}
+
+#[test]
 fn replies_without_values_count_towards_the_limit_on_replies() {
     let mut machine = upgraded();
     machine.bounds.read_replies = 10_000;
