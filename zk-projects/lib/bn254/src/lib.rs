@@ -3,5 +3,6 @@
 #[cfg(target_arch = "x86_64")]
 mod avx512;
 pub mod curve;
+pub mod field;
 pub mod msm;
 pub mod multiply;

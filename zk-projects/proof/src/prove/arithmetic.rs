@@ -9,6 +9,7 @@
 
 use ark_bn254::Fr;
 use ark_ff::{FftField, Field};
+use bn254::field::Arithmetic;
 
 /// Smallest number of values for which a transform starts another thread.
 const PARALLEL: usize = 1 << 10;
@@ -61,7 +62,7 @@ impl CosetDomain {
         assert_eq!(values.len(), self.factors.len(), "a value for each root");
         to_coefficients(values, &self.inverse_roots);
         for (coefficient, factor) in values.iter_mut().zip(&self.factors) {
-            *coefficient *= factor;
+            *coefficient = coefficient.times(factor);
         }
         to_values(values, &self.roots);
     }
@@ -100,9 +101,7 @@ fn to_coefficients(values: &mut [Fr], inverse_roots: &[Fr]) {
         .zip(high.iter_mut())
         .zip(&inverse_roots[half..])
     {
-        let difference = *low - *high;
-        *low += *high;
-        *high = difference * root;
+        (*low, *high) = (low.plus(high), low.minus(high).times(root));
     }
     in_both(low, high, |part| to_coefficients(part, inverse_roots));
 }
@@ -116,9 +115,8 @@ fn to_values(coefficients: &mut [Fr], roots: &[Fr]) {
     let (low, high) = coefficients.split_at_mut(half);
     in_both(low, high, |part| to_values(part, roots));
     for ((low, high), root) in low.iter_mut().zip(high.iter_mut()).zip(&roots[half..]) {
-        let product = *high * root;
-        *high = *low - product;
-        *low += product;
+        let product = high.times(root);
+        (*low, *high) = (low.plus(&product), low.minus(&product));
     }
 }
 

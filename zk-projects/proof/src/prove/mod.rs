@@ -1,12 +1,15 @@
 //! The prover of [Groth16], section 3.2, for keys of snarkjs.
 //!
-//! With the wires w, r and s drawn at random, and B in both groups:
+//! The prover first computes a proof without randomness from the wires w. Then it hides the witness with random numbers r and s:
 //!
 //! ```text
-//! A = alpha + sum of w_i A_i + r delta
-//! B = beta  + sum of w_i B_i + s delta
-//! C = sum of w_i L_i + sum of h_i H_i + s A + r B - r s delta        L only of wires that are not public
+//! A0 = alpha + sum of w_i A_i                  A = A0 / r
+//! B0 = beta  + sum of w_i B_i                  B = r (B0 + s delta)
+//! C0 = sum of w_i L_i + sum of h_i H_i         C = C0 + s A0             L only of wires that are not public
 //! ```
+//!
+//! A and B are uniformly random, and the verifier's equation determines C. So the proof has the same distribution as in the paper
+//! ([BKSV20], theorem 3). Unlike the paper's formulas, these need B only in G2, which saves a multi-scalar multiplication.
 //!
 //! The paper divides P = A(X) B(X) - C(X), whose zeros are the domain's points, by the polynomial Z that vanishes there. snarkjs' keys make
 //! the division unnecessary: their H_i are the Lagrange points of the domain of *twice* the size with odd index, divided by delta. P is
@@ -21,13 +24,14 @@
 //! The prover does not run in constant time: the duration depends on the witness (zeros are skipped). Do not prove where an attacker can
 //! measure the time precisely.
 //!
+//! [BKSV20]: https://eprint.iacr.org/2020/811
 //! [Groth16]: https://eprint.iacr.org/2016/260
 
 mod arithmetic;
 
 use ark_bn254::{Fr, G1Projective};
 use ark_ec::CurveGroup;
-use ark_ff::{One, UniformRand};
+use ark_ff::One;
 use ark_std::rand::{CryptoRng, RngCore};
 use zeroize::Zeroizing;
 
@@ -35,7 +39,9 @@ use crate::key::{KeyError, MatrixName, ProvingKey};
 use crate::r1cs::R1cs;
 use crate::verify::{Proof, Verifier, VerifyError};
 use arithmetic::CosetDomain;
-use bn254::msm::{self, MsmTerm, SignedDigits, best_window};
+use bn254::field::Arithmetic;
+use bn254::msm::{self, MsmTerm, SignedDigits, best_window, long_products};
+use ptau::ceremony::secret;
 
 /// Reasons why proving fails.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -141,9 +147,8 @@ impl Prover {
         if !wires[0].is_one() {
             return Err(ProveError::NoConstant);
         }
-        let r = Zeroizing::new(Fr::rand(random));
-        let s = Zeroizing::new(Fr::rand(random));
-        let proof = self.assemble(wires, *r, *s);
+        let (r, s) = (secret(random), secret(random));
+        let proof = self.assemble(wires, &r, &s);
         let verdict = self.verifier.verify(self.public(wires), &proof);
         verdict.map(|()| proof).map_err(ProveError::Rejected)
     }
@@ -171,42 +176,33 @@ impl Prover {
         })
     }
 
-    fn assemble(&self, wires: &[Fr], r: Fr, s: Fr) -> Proof {
+    fn assemble(&self, wires: &[Fr], r: &Fr, s: &Fr) -> Proof {
         let key = &self.key;
-        let digits = SignedDigits::new(wires, best_window(wires.len()));
-        let ((a, b), c) = rayon::join(
-            || {
-                rayon::join(
-                    || msm::sum(&[MsmTerm::new(&key.a_g1, &digits)]),
-                    || msm::sum(&[MsmTerm::new(&key.b_g2, &digits)]),
-                )
-            },
-            || self.sum_of_c(wires, r),
-        );
-        let a = a + key.verifying.alpha_g1 + key.delta_g1 * r;
-        let b = b + key.verifying.beta_g2 + key.verifying.delta_g2 * s;
-        // r B - r s delta = r beta + r times the sum of w_i B_i. `sum_of_c` already contains this sum, so only r beta is missing.
-        let c = c + a * s + key.beta_g1 * r;
+        let a = || {
+            let plain = msm::msm(&key.a_g1, wires) + key.verifying.alpha_g1;
+            (plain * (Fr::one() / r), plain * s)
+        };
+        let b = || {
+            let plain = msm::msm(&key.b_g2, wires) + key.verifying.beta_g2;
+            (plain + key.verifying.delta_g2 * s) * r
+        };
+        let ((b, (a, added_to_c)), c) = rayon::join(|| rayon::join(b, a), || self.plain_c(wires));
         Proof {
             a: a.into_affine(),
             b: b.into_affine(),
-            c: c.into_affine(),
+            c: (c + added_to_c).into_affine(),
         }
     }
 
-    /// Returns `sum of w_i L_i + sum of h_i H_i + sum of (r w_i) B_i`. For speed, a single multi-scalar multiplication computes all three
-    /// sums.
-    fn sum_of_c(&self, wires: &[Fr], r: Fr) -> G1Projective {
+    /// Returns `sum of w_i L_i + sum of h_i H_i`. For speed, a single multi-scalar multiplication computes both sums.
+    fn plain_c(&self, wires: &[Fr]) -> G1Projective {
         let key = &self.key;
-        let quotient = self.quotient(wires);
-        let blinded: Zeroizing<Vec<Fr>> = Zeroizing::new(wires.iter().map(|w| r * w).collect());
-        let window = best_window(key.l_g1.len() + key.h_g1.len() + key.b_g1.len());
-        let private = SignedDigits::new(&wires[key.public() + 1..], window);
-        let blinded = SignedDigits::new(&blinded, window);
-        let quotient = SignedDigits::new(&quotient, window);
+        let private = &wires[key.public() + 1..];
+        let window = best_window(long_products(&key.l_g1, private) + key.h_g1.len());
+        let private = SignedDigits::new(private, window);
+        let quotient = SignedDigits::new(&self.quotient(wires), window);
         msm::sum(&[
             MsmTerm::new(&key.l_g1, &private),
-            MsmTerm::new(&key.b_g1, &blinded),
             MsmTerm::new(&key.h_g1, &quotient),
         ])
     }
@@ -218,13 +214,13 @@ impl Prover {
             || self.rows(MatrixName::B, wires),
         );
         let mut c: Zeroizing<Vec<Fr>> =
-            Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| *a * b).collect());
+            Zeroizing::new(a.iter().zip(b.iter()).map(|(a, b)| a.times(b)).collect());
         rayon::join(
             || self.coset.extend(&mut a),
             || rayon::join(|| self.coset.extend(&mut b), || self.coset.extend(&mut c)),
         );
         for ((a, b), c) in a.iter_mut().zip(b.iter()).zip(c.iter()) {
-            *a = *a * b - c;
+            *a = a.times(b).minus(c);
         }
         a
     }
@@ -234,7 +230,8 @@ impl Prover {
         let mut rows = Zeroizing::new(vec![Fr::default(); self.key.domain_size as usize]);
         let terms = self.key.coefficients.iter();
         for term in terms.filter(|term| term.matrix == side) {
-            rows[term.constraint as usize] += term.value * wires[term.wire as usize];
+            let row = &mut rows[term.constraint as usize];
+            *row = row.plus(&term.value.times(&wires[term.wire as usize]));
         }
         rows
     }

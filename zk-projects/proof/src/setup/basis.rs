@@ -1,13 +1,13 @@
 //! The Lagrange points from which the initial key of a circuit is computed, as points or as numbers.
 
 use ark_bn254::Fr;
-use ark_ec::scalar_mul::ScalarMul;
 use ark_ec::short_weierstrass::{Affine, Projective};
-use ark_ec::{AffineRepr, CurveGroup, PrimeGroup};
+use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{One, Zero};
 use zeroize::{Zeroize, Zeroizing};
 
-use bn254::msm::msm;
+use bn254::field::Arithmetic;
+use bn254::msm::{msm, multiples};
 use bn254::multiply::{Factor, Split, products};
 
 /// The Lagrange points and powers from which an initial key is computed, for a domain of size n.
@@ -25,6 +25,8 @@ pub(crate) struct Basis<E1, E2> {
     pub(crate) odd_g1: Vec<E1>,
     /// `tau^i (tau^n - 1)` in G1, for i below [`hashed_powers`](super::circuit::hashed_powers).
     pub(crate) vanishing_g1: Vec<E1>,
+    /// The factor for the points L and H of the key: 1, unless the caller knows the secret delta and divides by it in advance.
+    pub(crate) inverse_delta: Fr,
     pub(crate) alpha_g1: E1,
     pub(crate) beta_g1: E1,
     pub(crate) beta_g2: E2,
@@ -81,20 +83,15 @@ impl<C: Split> Element<Self> for Affine<C> {
 #[derive(Clone, Copy, Zeroize)]
 pub(crate) struct Known(pub(crate) Fr);
 
-impl<P: AffineRepr<ScalarField = Fr>> Element<P> for Known
-where
-    P::Group: ScalarMul<MulBase = P>,
-{
+impl<C: Split> Element<Affine<C>> for Known {
     type Sum = Fr;
 
     fn sum(terms: impl Iterator<Item = (Fr, Self)>) -> Fr {
-        terms
-            .map(|(coefficient, Self(known))| coefficient * known)
-            .sum()
+        let products = terms.map(|(coefficient, Self(known))| coefficient.times(&known));
+        products.fold(Fr::zero(), |sum, product| sum.plus(&product))
     }
 
-    fn points(sums: Vec<Fr>) -> Vec<P> {
-        let sums = Zeroizing::new(sums);
-        P::Group::generator().batch_mul(&sums)
+    fn points(sums: Vec<Fr>) -> Vec<Affine<C>> {
+        multiples(Affine::generator(), &Zeroizing::new(sums))
     }
 }

@@ -38,6 +38,8 @@
 //! [eprint 2016/260]: https://eprint.iacr.org/2016/260
 //! [BGM17, section 6]: https://eprint.iacr.org/2017/1050
 
+use std::iter::once;
+
 use ark_bn254::{Fr, G1Affine, G1Projective, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{One, Zero};
@@ -49,6 +51,7 @@ use super::basis::{Basis, Element};
 use crate::key::{Ceremony, Coefficient, MAX_DOMAIN_LOG2, MatrixName, ProvingKey, VerifyingKey};
 use crate::r1cs::{Matrix, R1cs, Term};
 use bn254::curve::Point;
+use bn254::field::Arithmetic;
 use ptau::ceremony::absorb;
 use ptau::{List, Ptau};
 
@@ -118,6 +121,7 @@ pub fn initial_zkey(r1cs: &R1cs, ptau: &Ptau<'_>) -> Result<ProvingKey, SetupErr
         beta_tau_g1: ptau.lagrange(List::BetaTauG1, log2)?,
         odd_g1: double.into_iter().skip(1).step_by(2).collect(),
         vanishing_g1: vanishing_points(ptau, domain)?,
+        inverse_delta: Fr::one(),
         alpha_g1: ptau.points(List::AlphaTauG1, 0, 1)?[0],
         beta_g1: ptau.points(List::BetaTauG1, 0, 1)?[0],
         beta_g2: ptau.beta_g2()?,
@@ -167,12 +171,19 @@ where
     assert_eq!(basis.odd_g1.len(), domain, "the basis is for the domain");
     let [a, b, c] = columns(r1cs);
     let wires = r1cs.wires as usize;
-    let k_g1: Vec<G1Affine> = of_wires(wires, |wire| {
+    let inputs = r1cs.public() as usize + 1;
+    let k_g1: Vec<G1Affine> = sums(wires, |wire| {
+        let factor = if wire < inputs {
+            Fr::one()
+        } else {
+            basis.inverse_delta
+        };
         a.column(wire, &basis.beta_tau_g1)
             .chain(b.column(wire, &basis.alpha_tau_g1))
             .chain(c.column(wire, &basis.tau_g1))
+            .map(move |(coefficient, element)| (coefficient.times(&factor), element))
     });
-    let (ic, l_g1) = k_g1.split_at(r1cs.public() as usize + 1);
+    let (ic, l_g1) = k_g1.split_at(inputs);
     let single_g1 = |element: E1| points_of::<G1Affine, E1>(&[element])[0];
     let mut key = ProvingKey {
         verifying: VerifyingKey {
@@ -187,11 +198,11 @@ where
         wires: r1cs.wires,
         domain_size: u32::try_from(domain).expect("at most 2^27"),
         coefficients: coefficients(r1cs),
-        a_g1: of_wires(wires, |wire| a.column(wire, &basis.tau_g1)),
-        b_g1: of_wires(wires, |wire| b.column(wire, &basis.tau_g1)),
-        b_g2: of_wires(wires, |wire| b.column(wire, &basis.tau_g2)),
+        a_g1: sums(wires, |wire| a.column(wire, &basis.tau_g1)),
+        b_g1: sums(wires, |wire| b.column(wire, &basis.tau_g1)),
+        b_g2: sums(wires, |wire| b.column(wire, &basis.tau_g2)),
         l_g1: l_g1.to_vec(),
-        h_g1: points_of(&basis.odd_g1),
+        h_g1: sums(domain, |row| once((basis.inverse_delta, basis.odd_g1[row]))),
         ceremony: Ceremony {
             circuit_hash: [0; 64],
             contributions: Vec::new(),
@@ -205,16 +216,16 @@ where
 fn points_of<P, E: Element<P>>(elements: &[E]) -> Vec<P> {
     let sums = elements
         .iter()
-        .map(|element| E::sum(std::iter::once((Fr::one(), *element))));
+        .map(|element| E::sum(once((Fr::one(), *element))));
     E::points(sums.collect())
 }
 
-/// Returns one point per wire: the sum of `coefficient * element` over the wire's terms.
-fn of_wires<P, E: Element<P>, I: Iterator<Item = (Fr, E)>>(
-    wires: usize,
+/// Returns `count` points. Each is the sum of `coefficient * element` over the terms for its index.
+fn sums<P, E: Element<P>, I: Iterator<Item = (Fr, E)>>(
+    count: usize,
     terms: impl Fn(usize) -> I + Sync,
 ) -> Vec<P> {
-    let sums = (0..wires).into_par_iter().map(|wire| E::sum(terms(wire)));
+    let sums = (0..count).into_par_iter().map(|index| E::sum(terms(index)));
     E::points(sums.collect())
 }
 

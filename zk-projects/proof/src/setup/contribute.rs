@@ -83,6 +83,19 @@ pub fn contribution_hash(contribution: &Contribution) -> [u8; 64] {
 }
 
 fn apply(key: &mut ProvingKey, secret: &Fr, g1_s: G1Affine, source: Source) -> [u8; 64] {
+    let inverse = Zeroizing::new(secret.inverse().expect("the secret is not zero"));
+    key.l_g1 = multiply(&key.l_g1, |_| *inverse);
+    key.h_g1 = multiply(&key.h_g1, |_| *inverse);
+    record(key, secret, g1_s, source)
+}
+
+/// Multiplies delta by `secret` and records the contribution. The caller divides the points L and H by `secret`.
+pub(super) fn record(
+    key: &mut ProvingKey,
+    secret: &Fr,
+    g1_s: G1Affine,
+    source: Source,
+) -> [u8; 64] {
     let g1_sx = (g1_s * secret).into_affine();
     let mut transcript = Transcript::new(&key.ceremony.circuit_hash);
     for contribution in &key.ceremony.contributions {
@@ -92,9 +105,6 @@ fn apply(key: &mut ProvingKey, secret: &Fr, g1_s: G1Affine, source: Source) -> [
     let g2_sp = random::hash_to_g2(&transcript);
     key.delta_g1 = (key.delta_g1 * secret).into_affine();
     key.verifying.delta_g2 = (key.verifying.delta_g2 * secret).into_affine();
-    let inverse = Zeroizing::new(secret.inverse().expect("the secret is not zero"));
-    key.l_g1 = multiply(&key.l_g1, |_| *inverse);
-    key.h_g1 = multiply(&key.h_g1, |_| *inverse);
     let contribution = Contribution {
         delta_after: key.delta_g1,
         g1_s,

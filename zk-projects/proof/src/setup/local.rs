@@ -1,8 +1,9 @@
 //! Insecure keys for development and tests: the whole ceremony in one process.
 //!
-//! tau, alpha and beta are drawn here and wiped at the end. The Lagrange points are then [known](super::circuit) multiples of the
+//! tau, alpha, beta and delta are drawn here and wiped at the end. The Lagrange points are then [known](super::circuit) multiples of the
 //! generators, which saves the transforms and most multiplications of points. All other steps use the code of the ceremony: the domain, the
-//! sums over the circuit's columns, the order of the key's parts, the circuit hash, and one recorded contribution to delta.
+//! sums over the circuit's columns, the order of the key's parts, the circuit hash, and one recorded contribution to delta. The circuit hash
+//! differs from that of a ceremony, because it covers the finished points. Nobody can check it, because no file with these powers of tau exists.
 //!
 //! The person who runs this can keep the secrets and forge proofs. The manifest of such a key therefore says that it is insecure.
 
@@ -12,11 +13,12 @@ use ark_std::rand::{CryptoRng, RngCore};
 use zeroize::Zeroizing;
 
 use super::basis::{Basis, Known};
-use super::circuit::{domain_log2, hashed_powers, initial_key};
+use super::circuit::{domain_log2, initial_key};
 use super::{SetupError, contribute};
 use crate::key::ProvingKey;
 use crate::r1cs::R1cs;
 use ptau::ceremony::secret;
+use ptau::random::point_g1;
 use ptau::source::Source;
 
 /// The name of the only contribution to a key of the local setup.
@@ -32,10 +34,11 @@ pub fn insecure_setup<R: RngCore + CryptoRng>(
     random: &mut R,
 ) -> Result<ProvingKey, SetupError> {
     let domain = 1 << domain_log2(r1cs)?;
-    let (tau, alpha, beta) = (secret(random), secret(random), secret(random));
-    let basis = Zeroizing::new(basis(domain, &tau, &alpha, &beta));
+    let [tau, alpha, beta, delta] = [(); 4].map(|()| secret(random));
+    let basis = Zeroizing::new(basis(domain, &tau, &alpha, &beta, &delta));
     let mut key = initial_key(r1cs, &basis)?;
-    contribute::contribute(&mut key, Some(CONTRIBUTOR), random).expect("the name is short enough");
+    let name = Some(CONTRIBUTOR.to_owned());
+    contribute::record(&mut key, &delta, point_g1(random), Source::Person { name });
     Ok(key)
 }
 
@@ -51,16 +54,11 @@ pub fn is_insecure(key: &ProvingKey) -> bool {
         || contributions.iter().all(|one| one.source.is_beacon())
 }
 
-fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr) -> Basis<Known, Known> {
+fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr, delta: &Fr) -> Basis<Known, Known> {
     let tau_lagrange = lagrange(domain, tau);
     let double = lagrange(2 * domain, tau);
-    let vanishing = Zeroizing::new(tau.pow([domain as u64]) - Fr::one());
     let times =
         |factor: &Fr, values: &[Fr]| values.iter().map(|value| Known(*value * factor)).collect();
-    // Reserve the full capacity at once: a vector that grows would leave copies of secrets in memory.
-    let mut vanishing_g1 = Vec::with_capacity(hashed_powers(domain));
-    let powers = std::iter::successors(Some(*vanishing), |power| Some(*power * tau));
-    vanishing_g1.extend(powers.take(hashed_powers(domain)).map(Known));
     Basis {
         tau_g1: times(&Fr::one(), &tau_lagrange),
         tau_g2: times(&Fr::one(), &tau_lagrange),
@@ -73,7 +71,8 @@ fn basis(domain: usize, tau: &Fr, alpha: &Fr, beta: &Fr) -> Basis<Known, Known> 
             .copied()
             .map(Known)
             .collect(),
-        vanishing_g1,
+        vanishing_g1: Vec::new(),
+        inverse_delta: Fr::one() / delta,
         alpha_g1: Known(*alpha),
         beta_g1: Known(*beta),
         beta_g2: Known(*beta),

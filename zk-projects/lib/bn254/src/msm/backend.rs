@@ -5,6 +5,7 @@ use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
 use super::batch;
 #[cfg(target_arch = "x86_64")]
 use crate::avx512::{Ifma, Packed, PackedG1, PackedG2};
+use crate::field::Arithmetic;
 
 /// The implementation that adds points.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -29,7 +30,7 @@ impl Backend {
 }
 
 /// A curve whose points can be added by every backend.
-pub trait Curve: SWCurveConfig<ScalarField = ark_bn254::Fr> {
+pub trait Curve: SWCurveConfig<ScalarField = ark_bn254::Fr, BaseField: Arithmetic> {
     /// The type of the curve's points in the AVX-512 code.
     #[cfg(target_arch = "x86_64")]
     type Wide: Packed<Curve = Self>;
@@ -75,7 +76,7 @@ pub(crate) trait PointRepr: Copy + Send + Sync {
 }
 
 /// The portable backend uses the points of arkworks.
-impl<P: SWCurveConfig> PointRepr for Affine<P> {
+impl<P: Curve> PointRepr for Affine<P> {
     type Curve = P;
     type Processor = ();
 

@@ -6,36 +6,33 @@
 //! [m87]: https://doi.org/10.1090/S0025-5718-1987-0866113-7
 
 use ark_ec::AffineRepr;
-use ark_ec::short_weierstrass::{Affine, SWCurveConfig};
+use ark_ec::short_weierstrass::Affine;
 use ark_ff::{AdditiveGroup, Field};
 
-use super::backend::Pair;
+use super::backend::{Curve, Pair};
+use crate::field::Arithmetic;
 
-/// Number of pairs that share one inversion. An inversion takes as long as three hundred multiplications. With 1024 pairs this time is
+/// Number of pairs that share one inversion. An inversion takes as long as three hundred multiplications. With 2048 pairs this time is
 /// small, and the intermediate results still fit into the processor's cache.
-const TOGETHER: usize = 1024;
+const TOGETHER: usize = 2048;
 
 /// Adds the two points of each pair, and writes the sum to the pair's index in `sums`.
-pub(super) fn add_pairs<P: SWCurveConfig>(
-    points: &[Affine<P>],
-    pairs: &[Pair],
-    sums: &mut [Affine<P>],
-) {
+pub(super) fn add_pairs<P: Curve>(points: &[Affine<P>], pairs: &[Pair], sums: &mut [Affine<P>]) {
     let mut slopes = Vec::with_capacity(TOGETHER.min(pairs.len()));
     for pairs in pairs.chunks(TOGETHER) {
         add_together(points, pairs, sums, &mut slopes);
     }
 }
 
-/// Slope of the line through a pair of points, as a fraction: `numerator / denominator`.
+/// Slope of the line through a pair of points, before the division.
 struct Slope<F> {
+    pair: Pair,
+    /// The numerator, times the denominators of all earlier pairs.
     numerator: F,
     denominator: F,
-    /// Product of the denominators of all earlier pairs.
-    before: F,
 }
 
-fn add_together<P: SWCurveConfig>(
+fn add_together<P: Curve>(
     points: &[Affine<P>],
     pairs: &[Pair],
     sums: &mut [Affine<P>],
@@ -43,54 +40,35 @@ fn add_together<P: SWCurveConfig>(
 ) {
     slopes.clear();
     let mut product = P::BaseField::ONE;
-    for pair in pairs {
-        let from = pair.from as usize;
-        let (numerator, denominator) = slope(&points[from], &points[from + 1]);
+    for &pair in pairs {
+        let (left, right) = (&points[pair.from as usize], &points[pair.from as usize + 1]);
+        let (numerator, denominator) = if left.is_zero() || right.is_zero() {
+            sums[pair.to as usize] = if left.is_zero() { *right } else { *left };
+            continue;
+        } else if left.x != right.x {
+            (right.y.minus(&left.y), right.x.minus(&left.x))
+        } else if left.y == right.y && left.y != P::BaseField::ZERO {
+            let square = left.x.square();
+            (square.double() + square + P::COEFF_A, left.y.double())
+        } else {
+            sums[pair.to as usize] = Affine::identity();
+            continue;
+        };
         slopes.push(Slope {
-            numerator,
+            pair,
+            numerator: numerator.times(&product),
             denominator,
-            before: product,
         });
-        product *= denominator;
+        product = product.times(&denominator);
     }
     let mut inverse = product.inverse().expect("no denominator is zero");
-    for (pair, slope) in pairs.iter().zip(slopes.iter()).rev() {
-        let (left, right) = (&points[pair.from as usize], &points[pair.from as usize + 1]);
-        let lambda = slope.numerator * slope.before * inverse;
-        inverse *= slope.denominator;
-        sums[pair.to as usize] = match special(left, right) {
-            Some(sum) => sum,
-            None => {
-                let x = lambda.square() - left.x - right.x;
-                let y = lambda * (left.x - x) - left.y;
-                Affine::new_unchecked(x, y)
-            }
-        };
-    }
-}
-
-/// Returns the numerator and the denominator of the slope of the line through two points. The denominator is never zero.
-fn slope<P: SWCurveConfig>(left: &Affine<P>, right: &Affine<P>) -> (P::BaseField, P::BaseField) {
-    if special(left, right).is_some() {
-        return (P::BaseField::ZERO, P::BaseField::ONE);
-    }
-    if left.x == right.x {
-        let square = left.x.square();
-        return (square.double() + square + P::COEFF_A, left.y.double());
-    }
-    (right.y - left.y, right.x - left.x)
-}
-
-/// Returns the sum if one point is infinity or the points are each other's negatives. Otherwise returns `None`: the addition formula
-/// applies.
-fn special<P: SWCurveConfig>(left: &Affine<P>, right: &Affine<P>) -> Option<Affine<P>> {
-    if left.is_zero() {
-        Some(*right)
-    } else if right.is_zero() {
-        Some(*left)
-    } else if left.x == right.x && (left.y != right.y || left.y == P::BaseField::ZERO) {
-        Some(Affine::identity())
-    } else {
-        None
+    for slope in slopes.iter().rev() {
+        let Pair { from, to } = slope.pair;
+        let (left, right) = (&points[from as usize], &points[from as usize + 1]);
+        let lambda = slope.numerator.times(&inverse);
+        inverse = inverse.times(&slope.denominator);
+        let x = lambda.squared().minus(&left.x).minus(&right.x);
+        let y = lambda.times(&left.x.minus(&x)).minus(&left.y);
+        sums[to as usize] = Affine::new_unchecked(x, y);
     }
 }

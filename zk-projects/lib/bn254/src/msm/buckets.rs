@@ -12,7 +12,8 @@ use super::{MsmTerm, SignedDigits};
 
 /// The points of one list in the representation of the backend, without points at infinity.
 pub(super) struct PreparedPoints<'a, F> {
-    points: Vec<F>,
+    /// Each point and its negative.
+    points: Vec<[F; 2]>,
     /// Index of each point in the original list.
     places: Vec<u32>,
     digits: &'a SignedDigits,
@@ -23,8 +24,9 @@ impl<'a, F: PointRepr> PreparedPoints<'a, F> {
         let finite = |point: &&Affine<F::Curve>| !point.is_zero();
         let points: Vec<_> = part.points.iter().filter(finite).collect();
         let places = (0..).zip(part.points).filter(|(_, point)| finite(point));
+        let points = points.into_par_iter().map(F::from_affine);
         Self {
-            points: points.into_par_iter().map(F::from_affine).collect(),
+            points: points.map(|point| [point, point.negated()]).collect(),
             places: places.map(|(place, _)| place).collect(),
             digits: part.digits,
         }
@@ -36,7 +38,7 @@ impl<'a, F: PointRepr> PreparedPoints<'a, F> {
     }
 
     /// Returns each point with its digit in the window with the number `index`.
-    fn with_digits(&self, index: usize) -> impl Iterator<Item = (i16, &F)> {
+    fn with_digits(&self, index: usize) -> impl Iterator<Item = (i16, &[F; 2])> {
         let digits = self.digits.row(index);
         let digit = |place: &u32| digits[*place as usize];
         self.places.iter().map(digit).zip(&self.points)
@@ -82,12 +84,13 @@ pub(super) fn window_sums<F: PointRepr>(
 }
 
 /// Groups of points. The points of each group are added up.
-struct Groups<F> {
-    points: Vec<F>,
-    sizes: Vec<u32>,
+pub(super) struct Groups<F> {
+    /// The points of all groups, one group after the other.
+    pub(super) points: Vec<F>,
+    pub(super) sizes: Vec<u32>,
 }
 
-fn bucket(digit: i16) -> usize {
+pub(super) fn bucket(digit: i16) -> usize {
     usize::from(digit.unsigned_abs()) - 1
 }
 
@@ -108,15 +111,15 @@ impl<F: PointRepr> Groups<F> {
         }
         self.points.resize(total, F::infinity());
         let points = &mut self.points;
-        nonzero().for_each(|(digit, point)| {
+        nonzero().for_each(|(digit, signed)| {
             let at = &mut next[bucket(digit)];
-            points[*at] = if digit < 0 { point.negated() } else { *point };
+            points[*at] = signed[usize::from(digit < 0)];
             *at += 1;
         });
     }
 
     /// Returns the sum of each group. The sum of an empty group is infinity.
-    fn into_sums(mut self, processor: F::Processor) -> Vec<F> {
+    pub(super) fn into_sums(mut self, processor: F::Processor) -> Vec<F> {
         let mut spare = Spare::default();
         while self.sizes.iter().any(|size| *size > 1) {
             self.halve(processor, &mut spare);
@@ -135,7 +138,8 @@ impl<F: PointRepr> Groups<F> {
     fn halve(&mut self, processor: F::Processor, spare: &mut Spare<F>) {
         let Spare { pairs, points } = spare;
         pairs.clear();
-        points.resize(self.points.len() / 2 + self.sizes.len(), F::infinity());
+        let sums = self.sizes.iter().map(|size| size.div_ceil(2) as usize);
+        points.resize(sums.sum(), F::infinity());
         let (mut from, mut to) = (0, 0);
         for size in &mut self.sizes {
             let half = *size / 2;
@@ -152,7 +156,6 @@ impl<F: PointRepr> Groups<F> {
             to += *size;
         }
         F::add_pairs(processor, &self.points, pairs, points);
-        points.truncate(to as usize);
         std::mem::swap(&mut self.points, points);
     }
 }

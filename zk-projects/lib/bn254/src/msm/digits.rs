@@ -101,10 +101,11 @@ impl SignedDigits {
     }
 }
 
-/// Returns the size of a window, in bits, with which a sum of `points` points takes the fewest additions.
+/// Returns the size of a window, in bits, with which a sum of `points` points takes the least time. Weighting a bucket takes about as long as
+/// one and a half additions.
 #[must_use]
 pub fn best_window(points: usize) -> usize {
-    let additions = |window: usize| BITS.div_ceil(window) * (points + (1 << window));
+    let additions = |window: usize| BITS.div_ceil(window) * (points + (3 << window) / 4);
     (2..=15)
         .min_by_key(|window| additions(*window))
         .unwrap_or(2)

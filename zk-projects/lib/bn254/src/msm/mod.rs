@@ -27,9 +27,11 @@ pub(crate) mod backend;
 mod batch;
 mod buckets;
 mod digits;
+mod fixed_base;
 
-use ark_ec::AdditiveGroup;
 use ark_ec::short_weierstrass::{Affine, Projective, SWCurveConfig};
+use ark_ec::{AdditiveGroup, AffineRepr};
+use ark_ff::{One, Zero};
 use rayon::prelude::*;
 
 use backend::PointRepr;
@@ -37,6 +39,7 @@ use buckets::{PreparedPoints, WindowSum};
 
 pub use backend::{Backend, Curve};
 pub use digits::{SignedDigits, best_window};
+pub use fixed_base::multiples;
 
 /// A list of points, and their scalars as signed digits.
 #[derive(Debug)]
@@ -151,15 +154,24 @@ fn windows_in<F: PointRepr>(
 ///
 /// If there are not as many scalars as points.
 pub fn msm<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> Projective<P> {
-    let digits = SignedDigits::new(numbers, best_window(points.len()));
+    let digits = SignedDigits::new(numbers, best_window(long_products(points, numbers)));
     sum(&[MsmTerm::new(points, &digits)])
+}
+
+/// Counts the products that need an addition in most windows: the point is not infinity, and the scalar is neither 0 nor 1.
+#[must_use]
+pub fn long_products<P: Curve>(points: &[Affine<P>], numbers: &[ark_bn254::Fr]) -> usize {
+    let pairs = points.iter().zip(numbers);
+    let long =
+        pairs.filter(|(point, number)| !(point.is_zero() || number.is_zero() || number.is_one()));
+    long.count()
 }
 
 #[cfg(test)]
 mod tests {
     use ark_bn254::Fr;
     use ark_ec::{CurveGroup, PrimeGroup};
-    use ark_ff::{Field, UniformRand, Zero};
+    use ark_ff::{Field, UniformRand};
     use ark_std::rand::Rng;
 
     use super::*;

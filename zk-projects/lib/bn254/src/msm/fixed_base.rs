@@ -1,0 +1,99 @@
+//! Many multiples of one point. A table holds `digit * 2^(window * index) * point` for each digit of each window, so that a product is a sum of
+//! one entry for each window.
+
+use ark_bn254::Fr;
+use ark_ec::short_weierstrass::{Affine, Projective};
+use ark_ec::{AdditiveGroup, AffineRepr, CurveGroup};
+use rayon::prelude::*;
+
+use super::backend::PointRepr;
+use super::buckets::{Groups, bucket};
+use super::{Backend, Curve, SignedDigits, best_window};
+
+/// Number of products that are added up together.
+const TOGETHER: usize = 256;
+/// Largest window in bits. The table for a larger one would not fit into the processor's cache.
+const MAX_WINDOW: usize = 12;
+
+/// Multiplies `point` by each of the scalars.
+#[must_use]
+pub fn multiples<P: Curve>(point: Affine<P>, numbers: &[Fr]) -> Vec<Affine<P>> {
+    match Backend::best() {
+        Backend::Portable => multiples_in::<Affine<P>, P>((), point, numbers),
+        #[cfg(target_arch = "x86_64")]
+        Backend::Ifma(ifma) => multiples_in::<P::Wide, P>(ifma, point, numbers),
+    }
+}
+
+fn multiples_in<F: PointRepr<Curve = P>, P: Curve>(
+    processor: F::Processor,
+    point: Affine<P>,
+    numbers: &[Fr],
+) -> Vec<Affine<P>> {
+    // An entry of the table takes about twice as long as the weighting of a bucket.
+    let window = best_window(numbers.len() / 2).min(MAX_WINDOW);
+    let table = table::<F, P>(point, window);
+    let products = |numbers: &[Fr]| {
+        let digits = SignedDigits::new(numbers, window);
+        let mut points = Vec::with_capacity(numbers.len() * table.len());
+        let mut sizes = vec![0; numbers.len()];
+        for (at, size) in sizes.iter_mut().enumerate() {
+            for (index, row) in table.iter().enumerate() {
+                let digit = digits.row(index)[at];
+                if digit != 0 {
+                    points.push(row[bucket(digit)][usize::from(digit < 0)]);
+                    *size += 1;
+                }
+            }
+        }
+        let sums = Groups { points, sizes }.into_sums(processor);
+        sums.into_iter().map(F::to_affine)
+    };
+    numbers
+        .par_chunks(TOGETHER)
+        .flat_map_iter(products)
+        .collect()
+}
+
+/// Returns one row for each window. A row contains the multiple for each positive digit, and its negative.
+fn table<F: PointRepr<Curve = P>, P: Curve>(point: Affine<P>, window: usize) -> Vec<Vec<[F; 2]>> {
+    let doubled = std::iter::successors(Some(point.into_group()), |point| Some(point.double()));
+    let windows = SignedDigits::new(&[], window).windows();
+    let bases: Vec<_> = doubled.step_by(window).take(windows).collect();
+    let row = |base: Affine<P>| {
+        let multiples = std::iter::successors(Some(base.into_group()), |sum| Some(*sum + base));
+        let multiples: Vec<_> = multiples.take(1 << (window - 1)).collect();
+        let multiples = Projective::normalize_batch(&multiples);
+        let multiples = multiples.iter().map(F::from_affine);
+        multiples.map(|point| [point, point.negated()]).collect()
+    };
+    Projective::normalize_batch(&bases)
+        .into_par_iter()
+        .map(row)
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use ark_bn254::{G1Affine, G2Affine};
+    use ark_ff::{Field, UniformRand};
+
+    use super::*;
+
+    fn agrees_with_single_products<P: Curve>(point: Affine<P>, numbers: &[Fr]) {
+        let expected: Vec<_> = numbers.iter().map(|number| point * number).collect();
+        assert_eq!(multiples(point, numbers), expected);
+        assert_eq!(multiples_in::<Affine<P>, P>((), point, numbers), expected);
+    }
+
+    #[test]
+    fn multiples_match_single_products() {
+        let mut random = ark_std::test_rng();
+        let mut numbers = vec![-Fr::ONE, Fr::ZERO, Fr::ONE];
+        numbers.extend((0..TOGETHER).map(|_| Fr::rand(&mut random)));
+        for count in [0, 1, numbers.len()] {
+            agrees_with_single_products(G1Affine::generator(), &numbers[..count]);
+            agrees_with_single_products(G2Affine::generator(), &numbers[..count]);
+        }
+    }
+}
