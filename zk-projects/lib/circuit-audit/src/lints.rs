@@ -14,6 +14,9 @@ use super::facts::Facts;
 use super::report::{Finding, FindingKind, list};
 use super::system::{Lc, Relation, System, coefficient, constant, scaled, sum};
 
+/// Maximum number of wires that are examined in the search for a polynomial of a selector.
+const MAX_POLYNOMIAL_WIRES: usize = 32;
+
 /// Finds public inputs and other wires that no constraint depends on.
 ///
 /// The compiler may have replaced each of the `removed_inputs` by one other wire, which then needs no constraint.
@@ -103,7 +106,9 @@ pub(super) fn idle(system: &System) -> Option<String> {
 ///
 /// Considers only inputs. If the prover can choose another wire, that wire is not unique.
 pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
-    let is_suspect = |wire: u32| system.inputs.contains(&wire) && !facts.is_bit(wire);
+    let is_suspect = |wire: u32| {
+        system.inputs.contains(&wire) && !facts.is_bit(wire) && !is_in_polynomial(system, wire)
+    };
     let mut uses: HashMap<u32, Vec<u32>> = HashMap::new();
     for (index, relation) in (0..).zip(&system.relations) {
         let Relation::Product { a, b, c } = relation else {
@@ -127,7 +132,12 @@ pub(super) fn selectors(system: &System, facts: &Facts) -> Vec<Finding> {
     for (index, relation) in (0..).zip(&system.relations) {
         if let Relation::Linear(lc) = relation {
             for wire in sum_to_one(lc).unwrap_or_default() {
-                if is_suspect(wire) && is_factor(system, wire) {
+                // With `wire (index - i) = 0` for each i, only one of the wires can differ from 0.
+                let products = Vec::from_iter(products_with_factor(system, wire));
+                if is_suspect(wire)
+                    && !products.is_empty()
+                    && products.iter().all(|c| !c.is_empty())
+                {
                     uses.entry(wire).or_default().push(index);
                 }
             }
@@ -196,14 +206,38 @@ fn single(lc: &Lc) -> Option<(u32, Fr, Fr)> {
     }
 }
 
-/// Returns whether one factor of a constraint contains only `wire`, and the other factor does not contain `wire`.
-fn is_factor(system: &System, wire: u32) -> bool {
-    system.uses[wire as usize]
-        .iter()
-        .any(|(index, _)| match &system.relations[*index as usize] {
-            Relation::Linear(_) => false,
-            Relation::Product { a, b, .. } => [(a, b), (b, a)].iter().any(|(left, right)| {
-                single(left).is_some_and(|(w, ..)| w == wire) && coefficient(right, wire).is_zero()
-            }),
-        })
+/// Returns the result of each product in which one factor contains only `wire`, and the other factor does not contain `wire`.
+fn products_with_factor(system: &System, wire: u32) -> impl Iterator<Item = &Lc> {
+    system.relations_of(wire).filter_map(move |(_, relation)| {
+        let (a, b, c) = relation.parts();
+        let has_factor = |(left, right): (&Lc, &Lc)| {
+            single(left).is_some_and(|(w, ..)| w == wire) && coefficient(right, wire).is_zero()
+        };
+        (has_factor((a, b)) || has_factor((b, a))).then_some(c)
+    })
+}
+
+/// Returns whether `wire` is a root of a polynomial that takes several constraints, such as `t = wire (wire - 1)` and `t (wire - 2) = 0`. The
+/// author has then chosen its values.
+fn is_in_polynomial(system: &System, wire: u32) -> bool {
+    // The list grows by each wire that is a polynomial of the earlier ones.
+    let mut powers = vec![wire];
+    let mut seen = HashSet::new();
+    for at in 0..MAX_POLYNOMIAL_WIRES {
+        let Some(&known) = powers.get(at) else { break };
+        for (_, relation) in system.relations_of(known) {
+            let mut others = relation.wires();
+            others.retain(|(wire, _)| !powers.contains(wire));
+            match others[..] {
+                // A repeated constraint restricts nothing.
+                [] if seen.insert(relation.normalised()) => return true,
+                [(next, places)] if !places.a && !places.b => {
+                    powers.push(next);
+                    seen.insert(relation.normalised());
+                }
+                _ => {}
+            }
+        }
+    }
+    false
 }

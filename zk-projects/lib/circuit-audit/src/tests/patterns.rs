@@ -45,6 +45,32 @@ fn audit_reports_a_onehot_selector_that_is_not_boolean() {
 }
 
 #[test]
+fn onehot_selector_that_follows_an_index_is_not_reported() {
+    let mut circuit = Circuit::new(&[], &[1, 0, 30, 40, 0]);
+    circuit.assert(plus(&wire(1), &wire(2)), one(), one());
+    for (selector, index) in [(1, 0), (2, 1)] {
+        circuit.product(&wire(selector), &wire(selector + 2));
+        circuit.assert(wire(selector), minus(&wire(5), &number(index)), number(0));
+    }
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
+fn selector_that_is_a_root_of_a_polynomial_is_not_reported() {
+    let mut circuit = Circuit::new(&[], &[1, 30, 40]);
+    let out = circuit.hint(Fr::from(40_u8));
+    circuit.assert(
+        wire(1),
+        minus(&wire(3), &wire(2)),
+        minus(&wire(out), &wire(2)),
+    );
+    let partial = circuit.product(&wire(1), &minus(&wire(1), &one()));
+    assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+    circuit.assert(wire(partial), minus(&wire(1), &number(2)), number(0));
+    assert!(circuit.audit().is_clean());
+}
+
+#[test]
 fn product_of_inputs_is_not_reported_as_a_selection() {
     let mut circuit = Circuit::new(&[], &[3, 4, 5]);
     let product = circuit.product(&wire(1), &plus(&wire(2), &wire(3)));
