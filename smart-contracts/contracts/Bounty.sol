@@ -6,7 +6,7 @@ import {GROUP_ORDER, IVerifier, requireVerifier} from "./IVerifier.sol";
 /// @title Rewards for secrets: a reward is paid for a proof that the prover knows the secret behind a hash
 /// @dev Public inputs of the statement: hash, context. `zk-prove new` copies this contract into new projects.
 contract Bounty {
-    /// The hash is not a valid field element, or it had a reward before.
+    /// The hash is not a valid field element, or its reward was already claimed.
     error HashNotUsable();
     /// There is no reward for this hash, or it was already claimed.
     error NoReward();
@@ -19,18 +19,17 @@ contract Bounty {
     IVerifier public immutable verifier;
     /// The reward for each hash, in wei.
     mapping(uint256 hash => uint256) public rewards;
-    mapping(uint256 hash => bool) public wasOffered;
+    mapping(uint256 hash => bool) public wasClaimed;
 
     constructor(IVerifier verifier_) {
         requireVerifier(verifier_, 2);
         verifier = verifier_;
     }
 
-    /// Offers the value of the call for the secret behind `hash`. Each hash is used once: an old proof could claim a second reward.
+    /// Adds the value of the call to the reward for the secret behind `hash`. A hash is paid once: an old proof could claim a second reward.
     function offer(uint256 hash) external payable {
-        if (hash >= GROUP_ORDER || wasOffered[hash]) revert HashNotUsable();
-        wasOffered[hash] = true;
-        rewards[hash] = msg.value;
+        if (hash >= GROUP_ORDER || wasClaimed[hash]) revert HashNotUsable();
+        rewards[hash] += msg.value;
         emit Offered(hash, msg.value);
     }
 
@@ -38,6 +37,7 @@ contract Bounty {
         uint256 reward = rewards[hash];
         if (reward == 0) revert NoReward();
         rewards[hash] = 0;
+        wasClaimed[hash] = true;
         emit Claimed(hash, recipient);
         uint256[] memory inputs = new uint256[](2);
         inputs[0] = hash;

@@ -20,6 +20,9 @@ use zeroize::Zeroize;
 use proof::field_text::{parse, parse_decimal};
 use proof::files::json::{JsonError, read_document};
 
+/// Maximum length of a signal's name. The name of a bus is repeated for each field, so a small file with a long name could fill the memory.
+const MAX_NAME_BYTES: usize = 1024;
+
 /// The values of a circuit's input signals, by name. Wiped when dropped.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Inputs(BTreeMap<String, Vec<Fr>>);
@@ -94,7 +97,12 @@ fn read_fields<'de, A: MapAccess<'de>>(
     let mut seen = BTreeSet::new();
     while let Some(field) = map.next_key::<String>()? {
         let signal = &format!("{prefix}{field}");
-        if !seen.insert(field) {
+        if signal.len() > MAX_NAME_BYTES {
+            return Err(A::Error::custom(format!(
+                "the name of a signal is longer than {MAX_NAME_BYTES} bytes"
+            )));
+        }
+        if !seen.insert(field) || inputs.0.contains_key(signal) {
             return Err(A::Error::custom(format!(
                 "the signal {signal} occurs twice"
             )));

@@ -119,6 +119,12 @@ fn non_numeric_inputs_are_refused_without_showing_their_value() {
         "expected an integer",
     );
     says(r#"{"a":1,"a":8765}"#, ".", "the signal a occurs twice");
+    says(r#"{"p":{"x":1},"p.x":8765}"#, ".", "p.x occurs twice");
+    says(
+        &format!(r#"{{"{}":8765}}"#, "a".repeat(1025)),
+        ".",
+        "longer than",
+    );
     says("[8765]", ".", "expected an object of signals");
     let r = BigInt::<4>::to_string(&Fr::MODULUS);
     says(&format!(r#"{{"a":"{r}"}}"#), "a", "not below");

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use proof::circuit::R1csCircuit;
 use serde::Serialize;
 
-use crate::{LoadedProver, Result, TimedProof};
+use crate::{ErrorKind, LoadedProver, Result, TimedProof};
 
 /// The result of one application's demo.
 #[derive(Debug, Serialize)]
@@ -83,11 +83,13 @@ impl DemoReport {
         self.gas.push(Gas { call, gas });
     }
 
-    /// Adds the outcome of an attack. Any error counts as a refusal by the contract.
+    /// Adds the outcome of an attack. Only a revert counts as a refusal, because after any other error the attack may not have reached the contract.
     pub fn attack<T>(&mut self, attempt: &'static str, outcome: &Result<T>) {
         self.attacks.push(Attack {
             attempt,
-            refused: outcome.is_err(),
+            refused: outcome
+                .as_ref()
+                .is_err_and(|error| error.kind() == ErrorKind::Rejected),
         });
     }
 

@@ -287,11 +287,12 @@ impl Devnet {
     }
 
     fn rejected(&self, error: &CallError) -> Error {
-        let reason = match error {
-            CallError::Reverted { data, .. } => describe_revert(data, &self.artifacts),
-            other => other.to_string(),
-        };
-        Error::new(format!("the contract rejected the transaction: {reason}"))
+        match error {
+            CallError::Reverted { data, .. } => {
+                Error::rejected(&describe_revert(data, &self.artifacts))
+            }
+            other => Error::new(format_args!("the transaction failed: {other}")),
+        }
     }
 }
 

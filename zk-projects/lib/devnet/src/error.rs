@@ -18,6 +18,8 @@ pub struct Error {
 pub enum ErrorKind {
     /// The command failed, and can be repeated.
     Failed,
+    /// A contract reverted the transaction.
+    Rejected,
     /// The command's transaction is on the chain, and a later step failed. Repeating the command would pay twice.
     TookEffect,
 }
@@ -28,6 +30,14 @@ impl Error {
         Self {
             kind: ErrorKind::Failed,
             message: message.to_string(),
+        }
+    }
+
+    /// Creates the error for a transaction that a contract reverted.
+    pub(crate) fn rejected(reason: &str) -> Self {
+        Self {
+            kind: ErrorKind::Rejected,
+            message: format!("the contract rejected the transaction: {reason}"),
         }
     }
 
