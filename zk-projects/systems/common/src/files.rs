@@ -62,8 +62,10 @@ pub fn write_proof(
         protocol: protocol.to_owned(),
         proof: format!("0x{}", hex::encode(proof)),
     };
-    write(&paths[0], serde_json::to_string_pretty(&file)?)?;
+    // If a write fails, an old proof must not remain beside new public inputs.
+    let _ = fs::remove_file(&paths[0]);
     write(&paths[1], public)?;
+    write(&paths[0], serde_json::to_string_pretty(&file)?)?;
     Ok(paths)
 }
 

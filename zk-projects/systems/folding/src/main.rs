@@ -174,14 +174,20 @@ fn verify(keys: &Path, proof: &Path, public: &Path) -> Result<Report> {
         .map_err(|error| anyhow!("{}: {error}", public.display()))?;
     let keys = silently(|| Keys::load(keys))?;
     let (outcome, verifying_ms) = timed(|| keys.verify(&claim, &bytes));
-    let outcome = outcome.map(|()| {
-        let (from, to, size) = (claim.from, claim.to, claim.size);
-        let new_size = claim.last_state().size;
-        format!(
-            "verified in {verifying_ms} ms\nfrom root {from}, size {size}\nto root   {to}, size {new_size}"
-        )
-    });
-    let report = Report::verdict(proof, outcome).with("verifying_ms", verifying_ms);
+    let report = match outcome {
+        Ok(()) => {
+            let (from, to, size) = (claim.from, claim.to, claim.size);
+            let new_size = claim.last_state().size;
+            let text = format!(
+                "verified in {verifying_ms} ms\nfrom root {from}, size {size}\nto root   {to}, size {new_size}"
+            );
+            Report::verdict(proof, Ok(text))
+                .with("from", json!({ "root": from.to_string(), "size": size }))
+                .with("to", json!({ "root": to.to_string(), "size": new_size }))
+        }
+        Err(reason) => Report::verdict(proof, Err(reason)),
+    };
+    let report = report.with("verifying_ms", verifying_ms);
     Ok(report.with_key(keys.origin))
 }
 

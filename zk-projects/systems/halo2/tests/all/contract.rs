@@ -1,5 +1,6 @@
 //! The exported contract in the local EVM. Without a Solidity compiler, these tests print `SKIPPED`.
 
+use std::io::Write;
 use std::sync::LazyLock;
 
 use alloy_primitives::{Address, B256, Bytes, U256};
@@ -21,7 +22,9 @@ use crate::PROVED;
 const SELECTOR: usize = 4;
 
 static CODE: LazyLock<Option<Vec<u8>>> = LazyLock::new(|| {
-    let compiler = contract::compiler().inspect_err(|reason| eprintln!("SKIPPED: {reason}"));
+    // The test runner would hide the output of `eprintln!`.
+    let skipped = |reason: &_| writeln!(std::io::stderr(), "SKIPPED: {reason}").unwrap();
+    let compiler = contract::compiler().inspect_err(skipped);
     let source = contract::source(&PROVED.keys).unwrap();
     Some(contract::compile(compiler.ok()?, &source).unwrap())
 });
