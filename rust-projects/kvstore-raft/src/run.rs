@@ -12,7 +12,7 @@ use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::net::TcpListener;
 use tokio::runtime::{Handle, Runtime};
-use tokio::task::{JoinError, JoinSet};
+use tokio::task::JoinSet;
 use tonic::service::Routes;
 
 use crate::base::access::{AccessError, Guard};
@@ -22,6 +22,7 @@ use crate::base::config::{CommonSettings, Config};
 use crate::base::handshake::LogRateLimiter;
 use crate::base::http_listener::Gate;
 use crate::base::now_ms;
+use crate::base::on_new_thread;
 use crate::base::tls::is_local;
 use crate::base::token::{Token, TokenError};
 use crate::bootstrap::BootstrapError;
@@ -224,7 +225,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         inbox: inbox.clone(),
         incoming: Arc::new(incoming),
     };
-    let mut ended = tokio::task::spawn_blocking(|| supervisor.run());
+    let mut ended = std::pin::pin!(on_new_thread(|| supervisor.run()));
     let (state, node, dir) = (shared.clone(), inbox.clone(), config.data_dir);
     let (max, handshakes) = (connections.clients, tikv.handle.clone());
     let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
@@ -300,7 +301,7 @@ async fn require_proofs_after_upgrade(shared: Shared, dir: std::path::PathBuf) {
         shared.look().authenticator.allow_old_nodes(false);
         // Store the change: after a crash, the state machine may begin at the old version again.
         identity.allows_old_nodes = false;
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || identity.write(&dir)).await {
+        if let Ok(Err(error)) = on_new_thread(move || identity.write(&dir)).await {
             tracing::warn!(%error, "cannot record the upgrade in the data directory; the node tries again at its next start");
         }
     }
@@ -367,16 +368,13 @@ fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize
     }
 }
 
-fn ended_with(
-    joined: Result<Result<Stop, NodeError>, JoinError>,
-    node: NodeId,
-) -> Result<(), RunError> {
+fn ended_with(joined: io::Result<Result<Stop, NodeError>>, node: NodeId) -> Result<(), RunError> {
     match joined {
         Ok(Ok(Stop::Asked)) => Ok(()),
         Ok(Ok(Stop::Removed)) => Err(RunError::Removed(node)),
         Ok(Err(NodeError::DataDir(error))) => Err(error.into()),
         Ok(Err(error)) => Err(error.into()),
-        Err(_) => Err(RunError::Service("the node's thread panicked".into())),
+        Err(error) => Err(RunError::Service(error.to_string())),
     }
 }
 

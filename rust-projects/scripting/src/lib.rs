@@ -232,7 +232,7 @@ impl Interpreter {
 
 /// Splits `args` into the first `count` arguments, which are keys, and the others.
 fn split_keys<'a>(count: &[u8], args: &'a [Bytes]) -> Result<(&'a [Bytes], &'a [Bytes])> {
-    let Ok(count) = String::from_utf8_lossy(count).parse::<i64>() else {
+    let Ok(Ok(count)) = str::from_utf8(count).map(str::parse::<i64>) else {
         return refuse("ERR value is not an integer or out of range");
     };
     match usize::try_from(count).map(|count| args.split_at_checked(count)) {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread::{self, JoinHandle};
 use std::time::UNIX_EPOCH;
 
 use storage::file::{FileSystem, RealFs};
@@ -30,6 +31,7 @@ pub(crate) struct Backups {
     engine: Option<Arc<dyn Checkpoint>>,
     data_dir: Arc<Path>,
     status: Arc<Mutex<Status>>,
+    thread: Mutex<Option<JoinHandle<()>>>,
 }
 
 impl Backups {
@@ -47,6 +49,7 @@ impl Backups {
             engine,
             data_dir: data_dir.into(),
             status: Arc::new(Mutex::new(status)),
+            thread: Mutex::default(),
         }
     }
 
@@ -65,7 +68,7 @@ impl Backups {
             return Reply::error("ERR Background save already in progress");
         }
         let (data_dir, status) = (Arc::clone(&self.data_dir), Arc::clone(&self.status));
-        tokio::task::spawn_blocking(move || {
+        let started = thread::Builder::new().spawn(move || {
             let saved = save(&*engine, &data_dir);
             match &saved {
                 Ok(()) => {
@@ -81,12 +84,33 @@ impl Backups {
                 saved_at_s: saved_at_s.unwrap_or(status.saved_at_s),
             };
         });
-        Reply::Simple("Background saving started".into())
+        match started {
+            Ok(thread) => {
+                *lock(&self.thread) = Some(thread);
+                Reply::Simple("Background saving started".into())
+            }
+            Err(error) => {
+                let mut status = lock(&self.status);
+                (status.is_running, status.has_failed) = (false, true);
+                Reply::error(format!(
+                    "ERR cannot start a thread for the backup: {error}; try again"
+                ))
+            }
+        }
     }
 }
 
-fn lock(status: &Mutex<Status>) -> MutexGuard<'_, Status> {
-    status.lock().unwrap_or_else(PoisonError::into_inner)
+/// Waits for a running backup, because it keeps the engine open.
+impl Drop for Backups {
+    fn drop(&mut self) {
+        if let Some(thread) = lock(&self.thread).take() {
+            let _ = thread.join();
+        }
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the time at which the last file of the existing backup was written, in seconds since 1970.

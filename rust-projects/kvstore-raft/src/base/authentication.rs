@@ -26,7 +26,7 @@
 
 use std::error::Error;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ use ring::hmac;
 use rustls::ConnectionCommon;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpStream, lookup_host};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_rustls::{client, server};
@@ -172,7 +172,9 @@ impl Authenticator {
             async move {
                 let (this, host, tokens) = &*target;
                 // The resolver has its own timeouts. If the first name server is down, each lookup takes several seconds.
-                let addrs: Vec<_> = lookup_host((&*host.to_str(), port)).await?.collect();
+                let name = host.to_str().into_owned();
+                let addrs = super::on_new_thread(move || (name, port).to_socket_addrs());
+                let addrs: Vec<_> = addrs.await??.collect();
                 let stream = timeout(HANDSHAKE_TIMEOUT, this.connect(host, &addrs, tokens)).await?;
                 stream.map(TokioIo::new)
             }

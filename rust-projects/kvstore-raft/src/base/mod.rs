@@ -14,6 +14,7 @@ mod request_memory;
 pub(crate) mod tls;
 pub(crate) mod token;
 
+use std::io;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -29,6 +30,28 @@ pub(crate) fn run_in_background(work: impl FnOnce() + Send + 'static) {
     run_on(thread::Builder::new(), work);
 }
 
+/// Starts `work` on a new thread. The future returns its result, or an error if the thread cannot start or panics. Use this instead of tokio's
+/// `spawn_blocking`, which then waits for one of its other threads, possibly forever.
+pub(crate) fn on_new_thread<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
+    work: F,
+) -> impl Future<Output = io::Result<T>> + use<T, F> {
+    result_on(thread::Builder::new(), work)
+}
+
+fn result_on<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
+    thread: thread::Builder,
+    work: F,
+) -> impl Future<Output = io::Result<T>> + use<T, F> {
+    let (sender, receiver) = tokio::sync::oneshot::channel();
+    let started = thread.spawn(move || drop(sender.send(work())));
+    async move {
+        started.map_err(|error| io::Error::other(format!("cannot start a thread: {error}")))?;
+        receiver
+            .await
+            .map_err(|_| io::Error::other("a thread has panicked"))
+    }
+}
+
 fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
     // `spawn` drops its argument if it fails, so the thread gets the work only after it has started.
     let (sender, receiver) = mpsc::channel::<F>();
@@ -41,6 +64,14 @@ fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn thread_that_cannot_start_gives_an_error() {
+        for (stack_bytes, expected) in [(1 << 20, Some(7)), (usize::MAX / 4, None)] {
+            let thread = thread::Builder::new().stack_size(stack_bytes);
+            assert_eq!(result_on(thread, || 7).await.ok(), expected);
+        }
+    }
 
     #[test]
     fn work_runs_on_the_current_thread_only_if_no_thread_starts() {

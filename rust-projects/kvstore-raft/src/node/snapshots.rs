@@ -15,6 +15,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 
+use crate::base::on_new_thread;
 use crate::data_dir::engines::StateDirs;
 
 /// Maximum number of chunks that are read before the consumer takes them.
@@ -30,12 +31,18 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(5);
 /// Reads a snapshot on a separate thread, a few chunks ahead of the consumer.
 pub(crate) fn pieces(snapshot: Snapshot) -> mpsc::Receiver<Result<Bytes, Status>> {
     let (pieces, receiver) = mpsc::channel(QUEUE);
-    tokio::task::spawn_blocking(move || {
+    let errors = pieces.clone();
+    let reader = on_new_thread(move || {
         for piece in snapshot.chunks(CHUNK_BYTES) {
             let piece = piece.map_err(|error| Status::internal(error.to_string()));
             if pieces.blocking_send(piece).is_err() {
                 return;
             }
+        }
+    });
+    tokio::spawn(async move {
+        if let Err(error) = reader.await {
+            let _ = errors.send(Err(Status::internal(error.to_string()))).await;
         }
     });
     receiver
@@ -127,11 +134,11 @@ async fn receive_rest(
     }
 }
 
-/// Runs `work`, which accesses the disk, on a thread for blocking tasks.
+/// Runs `work`, which accesses the disk, on another thread.
 async fn on_disk<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, MachineError> + Send + 'static,
 ) -> Result<T, Status> {
-    let done = tokio::task::spawn_blocking(work).await;
+    let done = on_new_thread(work).await;
     let done = done.map_err(|error| Status::internal(error.to_string()))?;
     done.map_err(|error| match error {
         MachineError::Snapshot(_) => Status::data_loss(error.to_string()),
