@@ -197,7 +197,7 @@ fn format_of_the_key_manifest_does_not_change() {
     }
   ],
   "circuit": "8f789967994c84d750ac755010acbd0215a97fe3365866ad76da6e201c0b4414",
-  "zkey": "17e8eb6bafb6fe57e02a11b903e196e26a5fddc917136f5f4c49c97b1b064d3c",
+  "zkey": "f4ac27143dbce6d159aa96dc507524df83ad079c400e3589952100cb66bc881c",
   "verification_key": "8816c31a9756e364e354ea8094dd409dbcfd98a2c8689baa00c9703cbf03595b"
 }
 "#

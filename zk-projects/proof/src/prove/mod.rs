@@ -9,7 +9,7 @@
 //! ```
 //!
 //! A and B are uniformly random, and the verifier's equation determines C. So the proof has the same distribution as in the paper
-//! ([BKSV20], theorem 3). Unlike the paper's formulas, these need B only in G2, which saves a multi-scalar multiplication.
+//! ([BKSV20], theorem 3). Unlike the paper's formulas, these almost never need B in G1, which saves a multi-scalar multiplication.
 //!
 //! The paper divides P = A(X) B(X) - C(X), whose zeros are the domain's points, by the polynomial Z that vanishes there. snarkjs' keys make
 //! the division unnecessary: their H_i are the Lagrange points of the domain of *twice* the size with odd index, divided by delta. P is
@@ -31,7 +31,7 @@ mod arithmetic;
 
 use ark_bn254::{Fr, G1Projective};
 use ark_ec::CurveGroup;
-use ark_ff::One;
+use ark_ff::{One, Zero};
 use ark_std::rand::{CryptoRng, RngCore};
 use zeroize::Zeroizing;
 
@@ -180,6 +180,12 @@ impl Prover {
         let key = &self.key;
         let a = || {
             let plain = msm::msm(&key.a_g1, wires) + key.verifying.alpha_g1;
+            if plain.is_zero() {
+                // A malicious setup can cause this for a witness that it has guessed, and dividing by r would not hide it. A0 = delta gives a
+                // valid proof too, if B0 is added to C0.
+                let b = msm::msm(&key.b_g1, wires) + key.beta_g1;
+                return (key.delta_g1 * (Fr::one() / r), key.delta_g1 * s + b);
+            }
             (plain * (Fr::one() / r), plain * s)
         };
         let b = || {

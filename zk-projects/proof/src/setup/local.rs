@@ -150,6 +150,29 @@ mod tests {
     }
 
     #[test]
+    fn setup_cannot_mark_the_proof_of_a_chosen_witness() {
+        let mut random = ChaCha20Rng::seed_from_u64(4);
+        let [tau, beta, delta] = [(); 3].map(|()| secret(&mut random));
+        let wires = [1, 32, 3, 9].map(Fr::from);
+        // Choose alpha so that the proof's point A is infinity before randomness is added. The rows of the matrix A select these wires.
+        let rows = [2, 3, 0, 1].map(|wire| wires[wire]);
+        let sum: Fr = rows
+            .iter()
+            .zip(&*lagrange(4, &tau))
+            .map(|(row, at_tau)| row * at_tau)
+            .sum();
+        let mut key = initial_key(&cubic(), &basis(4, &tau, &-sum, &beta, &delta)).unwrap();
+        let source = Source::Person { name: None };
+        contribute::record(&mut key, &delta, point_g1(&mut random), source);
+        assert_eq!(bn254::msm::msm(&key.a_g1, &wires), -key.verifying.alpha_g1);
+        let proof = Prover::new(key)
+            .unwrap()
+            .prove(&wires, &mut random)
+            .unwrap();
+        assert!(!proof.a.is_zero());
+    }
+
+    #[test]
     fn local_setup_creates_one_contribution_that_changes_delta() {
         let key = insecure_setup(&cubic(), &mut ChaCha20Rng::seed_from_u64(2)).unwrap();
         assert_eq!(key.ceremony.contributions.len(), 1);
