@@ -64,6 +64,8 @@ contract ShieldedToken is MerkleTree {
 
     IVerifier public immutable verifier;
     IERC20 public immutable token;
+    /// Wallets derive their keys from this id, so that they still find their notes after a fork has changed `block.chainid`.
+    uint256 public immutable firstChainId = block.chainid;
 
     mapping(uint256 nullifier => bool) public isSpent;
     bool private transient entered;

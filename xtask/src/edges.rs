@@ -88,7 +88,7 @@ const TABLE: &[(&str, &str)] = &[
 
 /// Crates that an application of `zk-prove` may use. An application must not use another application.
 const APPLICATION: &str =
-    "storage secrets zk-store gadgets circom proof statement-suite smart-contracts devnet";
+    "storage zk-store gadgets circom proof statement-suite smart-contracts devnet";
 
 /// Crates that the tests of any crate may use.
 const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support"];

@@ -32,6 +32,14 @@ pub enum ChainFileError {
         /// The operating system's error.
         error: std::io::Error,
     },
+    /// The new file has replaced the old one, but a power cut could still undo this.
+    #[error("cannot sync the directory of {}: {error}", path.display())]
+    NotSynced {
+        /// Path of the file.
+        path: PathBuf,
+        /// The operating system's error.
+        error: std::io::Error,
+    },
     /// The file is not JSON of the expected form, or a field has an invalid value.
     #[error("{}: {}: {}", path.display(), error.field, error.problem)]
     Json {
@@ -97,10 +105,13 @@ impl Chain {
             let mut file = File::create_new(&temporary)?;
             file.write_all(&json)?;
             file.sync_all()?;
-            fs::rename(&temporary, &path)?;
-            File::open(directory)?.sync_all()
+            fs::rename(&temporary, &path)
         };
-        write().map_err(|error| ChainFileError::Io { path, error })
+        if let Err(error) = write() {
+            return Err(ChainFileError::Io { path, error });
+        }
+        let synced = File::open(directory).and_then(|directory| directory.sync_all());
+        synced.map_err(|error| ChainFileError::NotSynced { path, error })
     }
 
     /// Reads the chain from a directory.

@@ -74,6 +74,7 @@ async function compileFile(file) {
       console.log(`wrote ${file}`);
     } catch (error) {
       console.error(`cannot compile ${source}:\n${error.message}`);
+      if (error.message === 'fetch failed') console.error('a `git` dependency in Nargo.toml cannot be downloaded: use a local copy with { path = "DIR" }');
       process.exit(1);
     }
   }

@@ -33,9 +33,15 @@ pub enum GroupError {
     Store(#[from] StoreError),
     /// The store does not contain the leaves of the group's root.
     #[error(
-        "the stored leaves do not lead to the group's root: restore the store from a backup, or add a file with exactly the group's leaves, in their original order"
+        "the stored leaves do not lead to the group's root: restore the store from a backup, or add the group's files again, in their original order"
     )]
     LeavesLost,
+    /// The store has the leaves of an earlier root again, but not yet those of the group's root.
+    #[error("the first {leaves} leaves are restored: add the group's next file")]
+    PartlyRestored {
+        /// Number of leaves in the store.
+        leaves: u64,
+    },
     /// The leaf is not in the tree.
     #[error("the leaf is not among the {leaves} leaves of the tree")]
     NotMember {
@@ -87,6 +93,7 @@ pub struct Group<E> {
     engine: E,
     /// The root of the list, if it comes from a source that is trusted more than the store.
     trusted_root: Option<Fr>,
+    earlier_roots: BTreeSet<Fr>,
     /// The leaves that belong to public values.
     values: NullifierSet,
     used_nullifiers: NullifierSet,
@@ -98,6 +105,7 @@ impl<E: Engine> Group<E> {
         Self {
             engine,
             trusted_root: None,
+            earlier_roots: BTreeSet::new(),
             values: NullifierSet::new("merkle/values"),
             used_nullifiers: NullifierSet::new("merkle/heard"),
         }
@@ -110,6 +118,13 @@ impl<E: Engine> Group<E> {
             trusted_root: Some(root),
             ..Self::new(engine)
         }
+    }
+
+    /// Sets the roots that the group has had. [`Self::add`] can then restore lost leaves step by step.
+    #[must_use]
+    pub fn with_earlier_roots(mut self, roots: impl IntoIterator<Item = Fr>) -> Self {
+        self.earlier_roots.extend(roots);
+        self
     }
 
     /// Returns the number of leaves in the tree: members and public values. Returns 0 if the leaves are lost.
@@ -166,42 +181,69 @@ impl<E: Engine> Group<E> {
             Ok(tree)
         });
         match loaded {
-            Ok(tree) if tree.root() == root => Ok(tree),
+            Ok(tree) if tree.root() == root => self.without_trailing_zeros(tree),
             Err(error @ StoreError::Storage(_)) => Err(error.into()),
             _ => Err(GroupError::LeavesLost),
         }
     }
 
+    /// Removes leaves of value 0 from the end. They do not change the root, so the store could add them to move the next leaves.
+    fn without_trailing_zeros(&self, tree: LocalTree<3>) -> Result<LocalTree<3>, GroupError> {
+        if tree.leaves().last() != Some(&Fr::ZERO) {
+            return Ok(tree);
+        }
+        let last = tree.leaves().iter().rposition(|leaf| *leaf != Fr::ZERO);
+        let mut shorter = LEAVES.load(&self.engine, LEAVES.empty_root())?;
+        shorter.append(&tree.leaves()[..last.map_or(0, |last| last + 1)])?;
+        Ok(shorter)
+    }
+
     /// Adds members' leaves and returns the new root. Skips 0, which marks an empty place, and leaves that the tree contains already. Writes
     /// a long list in several transactions: after a crash, the store may contain only the first part of the list. If the stored leaves
-    /// are lost, `leaves` replace them, provided that they lead to the group's root.
+    /// are lost, `leaves` restore them, provided that they lead to the group's root or to an [earlier one](Self::with_earlier_roots).
     ///
     /// # Errors
     ///
-    /// [`GroupError::LeavesLost`], or [`GroupError::Store`] if the store fails.
+    /// [`GroupError::LeavesLost`], [`GroupError::PartlyRestored`], or [`GroupError::Store`] if the store fails.
     pub fn add(&mut self, leaves: &[Fr]) -> Result<Fr, GroupError> {
         // Compute the new root in memory, from verified leaves: the caller publishes it, so it must not depend on the store.
-        let (mut tree, is_lost) = match self.load() {
-            Err(GroupError::LeavesLost) => (LEAVES.load(&self.engine, LEAVES.empty_root())?, true),
-            tree => (tree?, false),
+        let mut tree = match self.load() {
+            Err(GroupError::LeavesLost) => return self.restore(leaves),
+            tree => tree?,
         };
         let parent = tree.root();
-        let mut seen: BTreeSet<Fr> = tree.leaves().iter().copied().chain([Fr::ZERO]).collect();
-        let new: Vec<Fr> = leaves
-            .iter()
-            .copied()
-            .filter(|leaf| seen.insert(*leaf))
-            .collect();
-        tree.append(&new)?;
-        if is_lost && tree.root() != self.root()? {
-            return Err(GroupError::LeavesLost);
-        }
+        let new = append_new(&mut tree, leaves)?;
         if self.trusted_root.is_some() && !new.is_empty() {
             history::record(&self.engine, parent, &new, tree.root())?;
         }
         LEAVES.follow(&self.engine, tree.leaves(), tree.root())?;
         self.trusted_root = self.trusted_root.map(|_| tree.root());
         Ok(tree.root())
+    }
+
+    /// Appends `leaves` to the stored tree, or else to the empty tree. Stores the result if its root is one of the group's roots.
+    fn restore(&self, leaves: &[Fr]) -> Result<Fr, GroupError> {
+        let (root, empty) = (self.root()?, LEAVES.empty_root());
+        let stored = LEAVES
+            .root(&self.engine)
+            .and_then(|stored| LEAVES.load(&self.engine, stored));
+        for tree in stored
+            .into_iter()
+            .chain([LEAVES.load(&self.engine, empty)?])
+        {
+            let mut tree = self.without_trailing_zeros(tree)?;
+            append_new(&mut tree, leaves)?;
+            let found = tree.root();
+            if found == root || (found != empty && self.earlier_roots.contains(&found)) {
+                history::record(&self.engine, empty, tree.leaves(), found)?;
+                LEAVES.follow(&self.engine, tree.leaves(), found)?;
+                let leaves = tree.leaves().len() as u64;
+                return (found == root)
+                    .then_some(root)
+                    .ok_or(GroupError::PartlyRestored { leaves });
+            }
+        }
+        Err(GroupError::LeavesLost)
     }
 
     /// Adds the leaves of public values, and returns the new root.
@@ -297,4 +339,13 @@ impl<E: Engine> Group<E> {
             false => Err(GroupError::NullifierUsed),
         }
     }
+}
+
+/// Appends the leaves that are not 0 and not yet in the tree, and returns them.
+fn append_new(tree: &mut LocalTree<3>, leaves: &[Fr]) -> Result<Vec<Fr>, GroupError> {
+    let mut seen: BTreeSet<Fr> = tree.leaves().iter().copied().chain([Fr::ZERO]).collect();
+    let mut new = leaves.to_vec();
+    new.retain(|leaf| seen.insert(*leaf));
+    tree.append(&new)?;
+    Ok(new)
 }

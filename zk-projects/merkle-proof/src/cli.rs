@@ -27,7 +27,9 @@ const EXAMPLES: &str = "\
 Examples:
   zk-prove merkle new-identity --secret ann.secret >> leaves.txt
   zk-prove merkle add --leaves leaves.txt
-  zk-prove merkle signal --secret ann.secret --scope budget --message yes";
+  ZK_PROVE_SCOPE=budget ZK_PROVE_MESSAGE=yes zk-prove merkle signal --secret ann.secret
+
+Other users of this machine can see arguments, but not environment variables. They also see when you run a command.";
 
 /// Membership: send a message as a member of a group, without showing which member
 #[derive(Debug, Parser)]
@@ -57,9 +59,6 @@ enum Command {
     Signal {
         #[command(flatten)]
         place: StoreArgs,
-        /// Add the leaves of this file first, as `add` does
-        #[arg(long, value_name = "FILE")]
-        leaves: Option<PathBuf>,
         /// File with the member's secret
         #[arg(long, value_name = "FILE", required_unless_present = "value")]
         secret: Option<PathBuf>,
@@ -67,11 +66,11 @@ enum Command {
         #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
         value: Option<Fr>,
         /// Subject of the message. A member can send only one message on each subject
-        #[arg(long, alias = "topic", default_value = "")]
-        scope: String,
+        #[arg(long, alias = "topic", required_unless_present = "value")]
+        scope: Option<String>,
         /// The message. The proof is valid only for this message
-        #[arg(long, default_value = "")]
-        message: String,
+        #[arg(long, required_unless_present = "value")]
+        message: Option<String>,
     },
 }
 
@@ -99,19 +98,15 @@ impl Application for App {
             }
             Command::Signal {
                 place,
-                leaves,
                 secret,
                 value,
                 scope,
                 message,
             } => {
-                let leaves = leaves.as_deref().map(leaves_of).transpose()?;
+                let (scope, message) = (scope.unwrap_or_default(), message.unwrap_or_default());
                 let member = secret.as_deref().map(read_secret).transpose()?;
                 place.run(checked_keys, |devnet| {
                     let mut list = GroupContract::open(devnet)?;
-                    if let Some(leaves) = leaves {
-                        list.add(&leaves, value.is_some())?;
-                    }
                     Report::new(&match member {
                         Some(member) => list.signal(&member, &scope, &message)?,
                         None => list.prove_value(value.unwrap_or_default(), &message)?,
@@ -220,8 +215,10 @@ impl<'w> GroupContract<'w> {
         let root = devnet
             .chain()
             .view(OPERATOR, address, &contract::rootCall {})?;
+        let changes = devnet.chain().events_of::<contract::RootChanged>(address);
+        let group = Group::at_root(devnet.shared_store("merkle-proof")?, number(root));
         Ok(Self {
-            group: Group::at_root(devnet.shared_store("merkle-proof")?, number(root)),
+            group: group.with_earlier_roots(changes.map(|change| number(change.root))),
             devnet,
             loaded,
             address,
@@ -312,7 +309,7 @@ impl<'w> GroupContract<'w> {
 /// Creates an identity, and saves its secret in a new file of mode 0600.
 fn new_member(path: &Path) -> Result<NewMember> {
     let member = Identity::random(&mut OsRng);
-    secrets::write_new(path, member.to_text().as_bytes())?;
+    devnet::write_secret(path, &member.to_text())?;
     Ok(NewMember {
         leaf: member.leaf().to_string(),
     })

@@ -76,7 +76,7 @@ impl<E: Engine> Mixer<E> {
     ///
     /// [`MixerError`].
     pub fn withdrawal(&self, note: &Note, call: &ExtData) -> Result<(Public, Private), MixerError> {
-        if (note.chain_id, note.contract) != (call.chain_id, call.contract) {
+        if note.contract != call.contract {
             return Err(MixerError::ForeignNote);
         }
         if call.recipient == [0; 20] {
@@ -87,8 +87,12 @@ impl<E: Engine> Mixer<E> {
         }
         let tree = DEPOSITS.load(&self.engine, self.root)?;
         let path = tree.path_of(note.commitment());
-        let path = path.ok_or(MixerError::NotDeposited {
-            known: tree.leaves().len() as u64,
+        // A note with another chain id can be in the tree, because a fork may change the id.
+        let path = path.ok_or(match note.chain_id == call.chain_id {
+            true => MixerError::NotDeposited {
+                known: tree.leaves().len() as u64,
+            },
+            false => MixerError::ForeignNote,
         })?;
         Ok((note.public(self.root, call), note.private(path)))
     }

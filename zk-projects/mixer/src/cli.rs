@@ -32,7 +32,9 @@ Examples:
 
 The same withdrawal in two steps. The second step needs no secret, so a relayer can do it:
   zk-prove mixer input --note my.note --to $to | zk-prove prove mixer --keys zk-devnet/keys/mixer --input - --out proof
-  zk-prove mixer withdraw --proof proof --to $to";
+  zk-prove mixer withdraw --proof proof --to $to
+
+Other users of this machine can see arguments. To hide note and recipient, pass them in ZK_PROVE_NOTE and ZK_PROVE_TO.";
 
 /// Mixer: deposit, and withdraw without showing which deposit was yours
 #[derive(Debug, Parser)]
@@ -47,7 +49,8 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         note: PathBuf,
     },
-    /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the note's secrets
+    /// Print the input of a withdrawal's proof, for `zk-prove prove mixer`. The input contains the note's secrets. Later deposits
+    /// do not hide this withdrawal
     #[command(after_help = EXAMPLES)]
     Input {
         #[command(flatten)]
@@ -204,7 +207,7 @@ impl fmt::Display for Withdrawn {
             ),
             count => writeln!(
                 out,
-                "The chain shows that one of {count} deposits was withdrawn, not which."
+                "The withdrawal is hidden among at most {count} deposits."
             ),
         }
     }
@@ -243,7 +246,7 @@ impl<'w> Pool<'w> {
     fn deposit(&mut self, note_file: &Path) -> Result<Deposited> {
         let chain_id = self.devnet.chain().chain_id();
         let note = Note::random(chain_id, self.address.into_array(), &mut OsRng);
-        secrets::write_new(note_file, note.to_text().as_bytes())?;
+        devnet::write_secret(note_file, &note.to_text())?;
         let call = contract::depositCall {
             commitment: word(note.commitment()),
         };

@@ -87,7 +87,13 @@ impl Application for App {
     fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
         let command = Command::from_arg_matches(arguments)?;
         let (Command::Register { user, .. } | Command::Login { user, .. }) = &command;
-        let password = read_password(user.password_file.as_deref())?;
+        let password = read_password(user.password_file.as_deref(), "password: ")?;
+        if matches!(command, Command::Register { .. })
+            && user.password_file.is_none()
+            && read_password(None, "password again: ")? != password
+        {
+            return Err(Error::new("the two passwords differ; nothing was sent"));
+        }
         let mut credentials = Credentials {
             user: &user.name,
             password: password.as_bytes(),
@@ -113,10 +119,10 @@ impl Application for App {
 }
 
 /// Reads the password: the first line of `file`, which only its owner may read, or the user's input at a prompt.
-fn read_password(file: Option<&Path>) -> Result<Zeroizing<String>> {
+fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>> {
     let text = match file {
         Some(file) => read_secret_text(file)?,
-        None => Zeroizing::new(rpassword::prompt_password("password: ").map_err(|error| {
+        None => Zeroizing::new(rpassword::prompt_password(prompt).map_err(|error| {
             Error::new(format_args!(
                 "cannot ask for the password: {error}; pass a file with --password-file"
             ))
@@ -148,11 +154,16 @@ struct Registered {
 
 impl fmt::Display for Registered {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        writeln!(out, "{} is registered, {} gas", self.user, self.gas)?;
+        writeln!(
+            out,
+            "{} is registered, {} gas",
+            self.user.escape_debug(),
+            self.gas
+        )?;
         match self.key_file {
             true => writeln!(
                 out,
-                "You need the password and the key file to log in: keep a copy of the key file."
+                "To log in you need the password, the key file and the salt in the store: keep a copy of the key file, and a backup of the store."
             ),
             false => writeln!(
                 out,
@@ -174,7 +185,11 @@ struct LoggedIn {
 
 impl fmt::Display for LoggedIn {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (user, action, gas) = (&self.user, self.action.escape_debug(), self.gas);
+        let (user, action, gas) = (
+            self.user.escape_debug(),
+            self.action.escape_debug(),
+            self.gas,
+        );
         writeln!(
             out,
             "{user} is logged in for \"{action}\", {gas} gas; proved in {} ms",
@@ -342,7 +357,7 @@ impl<'w> Service<'w> {
 /// Creates a key file of mode 0600. The file must not exist.
 fn new_key_file(path: &Path) -> Result<KeyFile> {
     let key = KeyFile::random(&mut OsRng);
-    secrets::write_new(path, key.to_text().as_bytes())?;
+    devnet::write_secret(path, &key.to_text())?;
     Ok(key)
 }
 

@@ -1,7 +1,7 @@
 //! The user's side: derives the secrets behind a commitment from a password and a key file.
 //!
 //! Guarantees: a guess costs at least [`Cost::MINIMUM`], even if a malicious registry sends a low cost or a short salt to get a commitment
-//! that is cheap to guess. Passwords, keys and values derived from them are wiped. A challenge is answered only if it matches the user's
+//! that is cheap to guess. A challenge is answered only if it matches the user's
 //! [`Intent`].
 //!
 //! Limits: a weak password stays weak. Without a key file, an attacker who reads the registry or records a login can guess passwords.
@@ -167,8 +167,14 @@ pub struct Intent {
 }
 
 /// The secrets of a user at one service. Wiped when dropped, never printed.
-#[derive(Debug, Clone)]
-pub struct Secrets(Private);
+#[derive(Clone)]
+pub struct Secrets {
+    /// The hash of the names of service and user. `private` has it only modulo r.
+    user: [u8; 32],
+    private: Private,
+}
+
+proof::secret_debug!(Secrets);
 
 impl Secrets {
     /// Derives the secrets from a password. This needs the time and memory that `cost` sets. Without a key file, an attacker who reads the
@@ -198,11 +204,13 @@ impl Secrets {
         Argon2::new(Algorithm::Argon2id, Version::V0x13, parameters)
             .hash_password_into(password, salt, &mut *hash)
             .map_err(ClientError::Argon2)?;
-        Ok(Self(Private {
-            identity: identity(user_word(service, user)),
+        let user = user_word(service, user);
+        let private = Private {
+            identity: identity(user),
             password: Fr::from_be_bytes_mod_order(&*hash),
             key: key.map_or(Fr::ZERO, KeyFile::number),
-        }))
+        };
+        Ok(Self { user, private })
     }
 
     /// Creates the data that the registry stores for a new user, with a new salt.
@@ -231,7 +239,7 @@ impl Secrets {
     /// Returns the commitment to these secrets. If the registry has another commitment, the password or the key file is wrong.
     #[must_use]
     pub fn commitment(&self) -> Fr {
-        self.0.commitment()
+        self.private.commitment()
     }
 
     /// Returns the inputs of the proof with which the user answers a login challenge.
@@ -258,7 +266,7 @@ impl Secrets {
             .nonce
             .map_or(contract == [0; 20], |next| next == nonce);
         for (part, is_same) in [
-            ("user", identity(user) == self.0.identity),
+            ("user", user == self.user),
             ("chain", chain_id == intent.chain_id),
             ("contract", contract == intent.contract),
             ("action", action == intent.action),
@@ -274,7 +282,7 @@ impl Secrets {
             commitment: self.commitment(),
             context: challenge.context(),
         };
-        Ok((public, self.0.clone()))
+        Ok((public, self.private.clone()))
     }
 }
 

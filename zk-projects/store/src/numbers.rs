@@ -50,19 +50,18 @@ impl NullifierSet {
         Ok(claim::count(reader, &self.key(number))? > 0)
     }
 
-    /// Returns all numbers of the set in ascending order.
+    /// Returns all numbers of the set in ascending order. Ignores keys that contain no number.
     ///
     /// # Errors
     ///
-    /// If the engine fails or a stored key is damaged.
+    /// If the engine fails.
     pub fn all(&self, reader: &impl Reader) -> Result<Vec<Fr>, StoreError> {
         let keys = reader.scan_keys(&KeyRange::prefix(&self.prefix), Direction::Forward);
-        let numbers = keys.map(|key| {
-            let key = key?;
-            let number = key[self.prefix.len()..].get(..32).and_then(read_number);
-            number.ok_or_else(|| StoreError::damaged(&key))
-        });
-        numbers.collect()
+        let mut numbers = Vec::new();
+        for key in keys {
+            numbers.extend(key?[self.prefix.len()..].get(..32).and_then(read_number));
+        }
+        Ok(numbers)
     }
 
     /// Adds a number to the set.

@@ -202,14 +202,18 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         }
     }
 
-    /// Returns the first `count` stored leaves, or fewer if some are missing.
+    /// Returns the first `count` stored leaves, or fewer if some are missing. Ignores other keys between them, which [`Self::follow`] could
+    /// not repair.
     fn first_leaves(&self, reader: &impl Reader, count: u64) -> Result<Vec<Fr>, StoreError> {
         let range = KeyRange::half_open(self.node_key(0, 0), self.node_key(0, count));
-        let leaves = reader.scan(&range, Direction::Forward).map(|entry| {
+        let mut leaves = Vec::new();
+        for entry in reader.scan(&range, Direction::Forward) {
             let (key, value) = entry?;
-            read_number(&value).ok_or_else(|| StoreError::damaged(&key))
-        });
-        leaves.collect()
+            if key == self.node_key(0, leaves.len() as u64) {
+                leaves.push(read_number(&value).ok_or_else(|| StoreError::damaged(&key))?);
+            }
+        }
+        Ok(leaves)
     }
 
     fn put_count(&self, transaction: &mut Transaction<'_>, count: u64, root: Fr) {

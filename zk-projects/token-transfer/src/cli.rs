@@ -1,9 +1,10 @@
 //! The command `zk-prove token`: private transfers of a shielded token.
 
 use std::fmt;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use alloy_primitives::{Address, Bytes, U256};
+use alloy_primitives::{Address, Bytes, U256, hex};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
@@ -33,8 +34,10 @@ const EXAMPLES: &str = "\
 Examples:
   zk-prove token mint --wallet ann.seed 1000
   ben=$(zk-prove token balance --wallet ben.seed | sed -n 's/^address //p')
-  zk-prove token send --wallet ann.seed --to $ben 300
-  zk-prove token send --wallet ben.seed --to 0x00000000000000000000000000000000000000b0 100";
+  ZK_PROVE_TO=$ben ZK_PROVE_AMOUNT=300 zk-prove token send --wallet ann.seed
+  zk-prove token send --wallet ben.seed --to 0x00000000000000000000000000000000000000b0 100
+
+Other users of this machine can see arguments, but not environment variables. They also see when you run a command.";
 
 /// Shielded token: transfers with hidden amounts and owners
 #[derive(Debug, Parser)]
@@ -57,6 +60,7 @@ enum Command {
         #[arg(long, value_name = "ADDRESS", value_parser = parse_recipient)]
         to: To,
         /// Amount in the token's smallest unit
+        #[arg(env = "ZK_PROVE_AMOUNT")]
         amount: u128,
     },
     /// Search all transfers for the wallet's notes again, for example after damage
@@ -213,14 +217,18 @@ impl<'w> Account<'w> {
         let verifier = devnet.verifier(&loaded)?;
         let token = devnet.contract("token", DEMO_TOKEN, &())?;
         let address = devnet.contract("shielded-token", SHIELDED_TOKEN, &(verifier, token))?;
+        // Contracts of earlier versions do not have this function.
+        let first = devnet
+            .chain()
+            .view(OPERATOR, address, &contract::firstChainIdCall {});
         let pool = Pool {
-            chain_id: devnet.chain().chain_id(),
+            chain_id: first.map_or(devnet.chain().chain_id(), |id| id.saturating_to()),
             contract: address.into_array(),
         };
         let keys = Keys::from_seed(&seed, pool);
-        // The directory's name contains a part of the owner's public key, which is not secret.
-        let owner = keys.address().owner.to_string();
-        let name = format!("wallet-{}", &owner[..owner.len().min(16)]);
+        // Other users may see the directory's name, so it must not show the wallet's address.
+        let input = Zeroizing::new([&b"keyproof wallet directory"[..], &*seed].concat());
+        let name = format!("wallet-{}", hex::encode(&keccak(&input)[..8]));
         let wallet = Wallet::open(devnet.private_store(&name)?, keys)?;
         let mut account = Self {
             devnet,
@@ -411,7 +419,12 @@ impl<'w> Account<'w> {
 fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
     if create && !path.exists() {
         let seed = Keys::random_seed(&mut OsRng);
-        secrets::write_new(path, encode_checksummed(SEED_PREFIX, &*seed).as_bytes())?;
+        devnet::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
+        let _ = writeln!(
+            io::stderr(),
+            "created the new wallet {}: keep a safe copy of this file",
+            path.display()
+        );
     }
     let text = read_secret_text(path)?;
     decode_checksummed(SEED_PREFIX, &text).map_err(Error::file(path))

@@ -32,7 +32,7 @@ const PREFIX: &str = "keyproof-token-2-";
 /// A shielding contract on a chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Pool {
-    /// Id of the contract's chain.
+    /// Id of the chain when the contract was created: the contract's `firstChainId`. A fork can change the chain's id, but not this one.
     pub chain_id: u64,
     /// Address of the shielding contract.
     pub contract: [u8; 20],

@@ -22,7 +22,7 @@ Examples:
   zk-prove inspect circuit.zkey
 
 Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line, 3 the transaction took effect but a later step failed.
-Secrets are read from files, prompts or the environment, never from arguments. Only the owner may have access to such a file; the `groth16` commands do not check this.";
+Keys, notes and passwords are read from files or prompts, never from arguments. Only the owner may have access to such a file; the `groth16` commands do not check this.";
 
 /// Proves and verifies statements in zero knowledge (Groth16 over BN254, with snarkjs' files).
 #[derive(Debug, Parser)]

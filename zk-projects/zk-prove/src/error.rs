@@ -18,7 +18,7 @@ use ptau::powers::PrepareError;
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum CliError {
     #[error(
-        "unknown statement `{0}`; see `zk-prove list`. For your own circuit use `zk-prove setup --r1cs FILE`"
+        "unknown statement `{0}`; see `zk-prove list`. For a Circom circuit use `setup --r1cs FILE`, `audit --r1cs FILE` and `groth16 prove`. For a Noir program use `zk-prove noir`"
     )]
     UnknownStatement(String),
     #[error("cannot {op} {}: {source}", path.display())]
@@ -34,7 +34,7 @@ pub(crate) enum CliError {
     NotBuilt(&'static str),
     #[error("cannot measure {system}: {problem}")]
     Compare { system: String, problem: String },
-    #[error("{} exists and is not overwritten: choose another name", .0.display())]
+    #[error("{} exists and is not overwritten: remove it, or choose another name", .0.display())]
     Exists(PathBuf),
     #[error("{} has an unknown format; the supported formats are .r1cs, .wtns, .zkey, .ptau, and JSON (proofs, public inputs and verification keys)", .0.display())]
     UnknownFile(PathBuf),

@@ -28,6 +28,7 @@ enum Kind {
     VerifyingKey,
     Proof,
     Public,
+    Noir,
     Input,
 }
 
@@ -45,6 +46,7 @@ impl Kind {
             _ if text.starts_with('[') => Self::Public,
             _ if text.contains("\"pi_a\"") => Self::Proof,
             _ if text.contains("\"vk_") || text.contains("\"IC\"") => Self::VerifyingKey,
+            _ if text.contains("\"noir_version\"") => Self::Noir,
             _ if text.starts_with('{') => Self::Input,
             _ if text.contains("pragma circom") || text.contains("template ") => Self::Source,
             _ => return None,
@@ -62,6 +64,7 @@ impl Kind {
             Self::VerifyingKey => "a verification key",
             Self::Proof => "a proof",
             Self::Public => "public inputs",
+            Self::Noir => "a Noir program",
             Self::Input => "another JSON object",
         }
     }
@@ -78,8 +81,11 @@ impl Kind {
                 format!("create keys with `zk-prove setup --r1cs {path} --out keys`")
             }
             (Self::Input, Self::Witness) => {
-                format!("to compute the witness, pass `--wasm FILE --input {path}` instead")
+                format!(
+                    "compute the witness with `zk-prove groth16 witness FILE.wasm {path} FILE.wtns`. `groth16 prove` also accepts `--wasm FILE --input {path}`"
+                )
             }
+            (Self::Noir, _) => "use the commands of `zk-prove noir`".to_owned(),
             _ => "see --help for the order of the arguments".to_owned(),
         }
     }

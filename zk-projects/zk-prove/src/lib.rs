@@ -34,6 +34,7 @@ mod progress;
 mod statements;
 
 use std::io::{self, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::process::ExitCode;
 
 pub use applications::Entry;
@@ -45,6 +46,8 @@ const MISUSE: u8 = 2;
 /// Exit code for a command that failed after its transaction took effect.
 const TOOK_EFFECT: u8 = 3;
 
+const PASTED_SECRET: &str = "an argument or a variable ZK_PROVE_* contains a secret, but must be the name of its file. Other users and your shell's history may have seen the secret";
+
 /// Runs the program with `applications` instead of the built-in ones, and returns its exit code. Only the first call in a process chooses
 /// the applications.
 pub fn main_with(applications: &'static [Entry]) -> ExitCode {
@@ -54,6 +57,14 @@ pub fn main_with(applications: &'static [Entry]) -> ExitCode {
 
 /// Runs the program, and returns its exit code.
 pub fn main() -> ExitCode {
+    let variables =
+        std::env::vars_os().filter(|(name, _)| name.as_bytes().starts_with(b"ZK_PROVE_"));
+    let mut values = std::env::args_os().chain(variables.map(|(_, value)| value));
+    // Check this first, because errors and help pages repeat these values.
+    if values.any(|value| contains_secret(&value.to_string_lossy())) {
+        let _ = writeln!(io::stderr(), "zk-prove: {PASTED_SECRET}");
+        return ExitCode::from(MISUSE);
+    }
     match commands::run(command_line::parse::<args::Arguments>()) {
         Ok(Outcome::Done) => ExitCode::SUCCESS,
         Ok(Outcome::Rejected) => ExitCode::FAILURE,
@@ -67,4 +78,12 @@ pub fn main() -> ExitCode {
             }
         }
     }
+}
+
+/// Returns whether `text` contains a note, a seed, a member's secret or a key file's content. Addresses of wallets look alike, but are public.
+fn contains_secret(text: &str) -> bool {
+    text.split("keyproof-").skip(1).any(|rest| {
+        let has_digits = |part: &str| part.bytes().take_while(u8::is_ascii_hexdigit).count() >= 64;
+        !rest.starts_with("token-") && rest.split('-').any(has_digits)
+    })
 }

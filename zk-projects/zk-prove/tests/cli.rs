@@ -290,7 +290,10 @@ fn merkle_commands_allow_one_message_per_member_and_topic() {
     let leaf = done(at, "merkle new-identity --secret secret");
     fs::write(at.join("leaves"), format!("# members\n17\n{leaf}\n")).unwrap();
     let signal = "merkle signal --secret secret --message yes --scope";
-    done(at, &format!("{signal} a --leaves leaves"));
+    done(at, "merkle add --leaves leaves");
+    ends_with(2, at, "merkle signal --secret secret --scope a");
+    ends_with(2, at, "merkle signal --secret secret --message yes");
+    done(at, &format!("{signal} a"));
     assert!(ends_with(1, at, &format!("{signal} a")).contains("AlreadySignalled"));
     done(at, &format!("{signal} b"));
     fs::write(at.join("values"), "41\n42\n").unwrap();
@@ -314,7 +317,8 @@ fn tokens_are_minted_sent_and_withdrawn() {
     assert_eq!(mode(&at.join("alice")), 0o600);
     let address = balance("bob")["address"].as_str().unwrap().to_owned();
     let send = format!("token send --wallet alice --to {address}");
-    done(at, &format!("{send} 300"));
+    let sent = command_in(at, &send).env("ZK_PROVE_AMOUNT", "300").output();
+    assert!(sent.unwrap().status.success());
     ends_with(1, at, &format!("{send} 701"));
     ends_with(2, at, "token send --wallet alice --to bob 1");
     done(at, &format!("token send --wallet bob --to {ACCOUNT} 100"));

@@ -90,7 +90,7 @@ pub enum CircomError {
     },
     /// Inputs are missing. Their names are unknown, because the witness program contains only hashes of the names.
     #[error(
-        "inputs are missing: the circuit takes {expected} values in all, the input has {found}"
+        "inputs are missing: the circuit takes {expected} values in all, the input has {found}. Compare it with the lines `signal input` of the main template"
     )]
     Missing {
         /// Number of values that the circuit declares for all signals together.

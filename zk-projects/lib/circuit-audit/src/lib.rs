@@ -108,7 +108,9 @@ pub enum AuditError {
     #[error("the constraint system is malformed: it refers to a wire or row that does not exist")]
     Malformed,
     /// The number of values in the witness is not the number of wires.
-    #[error("the witness has {found} values, but the constraint system has {expected} wires")]
+    #[error(
+        "the witness has {found} values, but the constraint system has {expected} wires: compute the witness again"
+    )]
     WitnessLength {
         /// Number of wires of the constraint system.
         expected: usize,

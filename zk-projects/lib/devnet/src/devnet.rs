@@ -9,16 +9,18 @@
 //! ```
 
 use std::fs::{self, File, Permissions, TryLockError};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use alloy_primitives::{Address, U256, address};
 use alloy_sol_types::{SolCall, SolValue};
+use ark_std::rand::RngCore;
+use ark_std::rand::rngs::OsRng;
 use program::{CheckedKeyCache, Circuit, KeyDirectory};
 use proof::circuit::R1csCircuit;
 use smart_contracts::abi::Verifier;
-use smart_contracts::chain::{Block, CallError, Chain, Receipt};
+use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
 use smart_contracts::contracts::{Artifact, describe_revert};
 use smart_contracts::verifier;
 use storage::Engine;
@@ -28,7 +30,7 @@ use storage_tikv::Location;
 use crate::stores::Stores;
 use crate::{Error, LoadedProver, Report, Result, files};
 
-/// The account that deploys contracts, and the default sender of transactions. It has no private key: the local chain does not check
+/// The default sender of transactions. It has no private key: the local chain does not check
 /// signatures.
 pub const OPERATOR: Address = address!("0x00000000000000000000000000000000000a11ce");
 /// Chain id that local development chains usually have.
@@ -146,11 +148,7 @@ impl Devnet {
     ) -> Result<Receipt<C::Return>> {
         let receipt = self.execute(from, to, value, call)?;
         let saved = self.chain.save(&self.directory);
-        // Saving can fail after the new file has its name. Only the chain on disk shows what happened.
-        let is_saved = || {
-            Chain::load(&self.directory).is_ok_and(|found| found.events() == self.chain.events())
-        };
-        self.took_effect |= saved.is_ok() || is_saved();
+        self.took_effect |= matches!(saved, Ok(()) | Err(ChainFileError::NotSynced { .. }));
         saved?;
         Ok(receipt)
     }
@@ -216,13 +214,15 @@ impl Devnet {
             if self.chain.named(&verifier_name::<S>()).is_some() {
                 return Err(self.wrong_key::<S>());
             }
+            if files::exists(&path)? {
+                return Err(Error::file(&path)(
+                    "the directory has no manifest.json: remove it, or import a key with `zk-prove setup --zkey`",
+                ));
+            }
             // Create the key under another name, so that a command that is killed leaves no incomplete key.
             let unfinished = path.with_added_extension("unfinished");
-            for leftover in [&unfinished, &path]
-                .into_iter()
-                .filter(|path| path.exists())
-            {
-                fs::remove_dir_all(leftover).map_err(Error::file(leftover))?;
+            if files::exists(&unfinished)? {
+                fs::remove_dir_all(&unfinished).map_err(Error::file(&unfinished))?;
             }
             let began = Instant::now();
             KeyDirectory::new(&unfinished).create_insecure(&circuit)?;
@@ -279,7 +279,10 @@ impl Devnet {
     }
 
     fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
-        let receipt = self.chain.deploy(OPERATOR, code, arguments);
+        // All devnets have the same chain id. A random creator gives their contracts different addresses, and so different nullifiers.
+        let mut creator = Address::ZERO;
+        OsRng.fill_bytes(creator.as_mut_slice());
+        let receipt = self.chain.deploy(creator, code, arguments);
         let address = receipt.map_err(|error| self.rejected(&error))?.created;
         self.chain.set_name(name, address);
         self.chain.save(&self.directory)?;
@@ -302,7 +305,11 @@ fn verifier_name<S: R1csCircuit>() -> String {
 
 fn lock(directory: &Path) -> Result<File> {
     let path = files::entry(directory, "LOCK")?;
-    let file = File::options().append(true).create(true).open(&path);
+    let file = File::options()
+        .append(true)
+        .create(true)
+        .mode(0o600)
+        .open(&path);
     let file = file.map_err(Error::file(&path))?;
     match file.try_lock() {
         Ok(()) => Ok(file),

@@ -1,16 +1,24 @@
 //! Reading the user's files, and keeping the devnet's directory safe from other users.
 
 use std::fmt::Display;
-use std::fs::{self, DirBuilder, File};
+use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
+use rustix::process::{getegid, geteuid};
 use zeroize::Zeroizing;
 
 use crate::{Error, Result};
+
+const FOREIGN: &str =
+    "it belongs to another user, or other users may write to it: choose a directory of your own";
+/// Maximum number of links that are followed in one path, as in Linux.
+const MAX_LINKS: usize = 40;
+/// The bit of a directory's mode that lets only the owner of a file rename or remove it.
+const STICKY: u32 = 0o1000;
 
 /// Reads a file without secrets. The path `-` means standard input.
 ///
@@ -43,39 +51,83 @@ pub fn read_secret<T: FromStr<Err: Display>>(path: &Path) -> Result<T> {
 ///
 /// # Errors
 ///
-/// If the file cannot be read, is open to other users, or is not UTF-8.
+/// If the file cannot be read, is not UTF-8, or another user could read or replace it.
 pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
+    // The file must exist before the check: another user could create it afterwards.
+    path.metadata().map_err(Error::file(path))?;
+    refuse_foreign_path(path)?;
     let bytes = Zeroizing::new(secrets::read_private(path)?);
     let text =
         std::str::from_utf8(&bytes).map_err(|_| Error::file(path)("not a text file (UTF-8)"))?;
     Ok(Zeroizing::new(text.to_owned()))
 }
 
-/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files. The user's
-/// primary group may write to it, because many systems give each user a group and the umask 002.
+/// Writes a secret to a new file that only its owner can read.
+///
+/// # Errors
+///
+/// If the file exists, cannot be written, or another user could replace it.
+pub fn write_secret(path: &Path, text: &str) -> Result<()> {
+    refuse_foreign_path(path)?;
+    Ok(secrets::write_new(path, text.as_bytes())?)
+}
+
+/// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
     let found = created
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
-    let others_write = match found.gid() == rustix::process::getegid().as_raw() {
-        true => 0o002,
-        false => 0o022,
-    };
-    match found.uid() == rustix::process::geteuid().as_raw() && found.mode() & others_write == 0 {
-        true => Ok(()),
-        false => Err(Error::file(path)(
-            "the directory belongs to another user, or other users may write to it: choose a directory of your own",
-        )),
+    match found.uid() == geteuid().as_raw() && !others_may_write(&found) {
+        true => refuse_foreign_path(path),
+        false => Err(Error::file(path)(FOREIGN)),
     }
 }
 
-/// Refuses a standard output that is a file which other users may read.
+/// Returns whether other users may write to a file. The user's primary group does not count, because many systems give each user a group
+/// and the umask 002.
+fn others_may_write(found: &Metadata) -> bool {
+    match found.gid() == getegid().as_raw() {
+        true => found.mode() & 0o002 != 0,
+        false => found.mode() & 0o022 != 0,
+    }
+}
+
+/// Refuses a path that another user could redirect: each existing part, also in the target of a link, must belong to the user or to root.
+/// Others may write only to a directory with the sticky bit, such as `/tmp`. The owner of the working directory is trusted.
+fn refuse_foreign_path(path: &Path) -> Result<()> {
+    let mut paths = vec![Path::new(".").join(path)];
+    for _ in 0..MAX_LINKS {
+        let Some(path) = paths.pop() else {
+            return Ok(());
+        };
+        // Remove a final `/`, with which the system would follow a link.
+        for part in PathBuf::from_iter(path.components()).ancestors() {
+            let found = match part.symlink_metadata() {
+                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
+                found => found.map_err(Error::file(part))?,
+            };
+            let is_own = [0, geteuid().as_raw()].contains(&found.uid()) || part == Path::new(".");
+            let is_shared =
+                found.is_dir() && others_may_write(&found) && found.mode() & STICKY == 0;
+            if !is_own || is_shared {
+                return Err(Error::file(part)(FOREIGN));
+            }
+            if found.is_symlink() {
+                paths.push(part.with_file_name(part.read_link().map_err(Error::file(part))?));
+            }
+        }
+    }
+    Err(Error::file(path)("the path contains too many links"))
+}
+
+/// Refuses a standard output that is a file or a pipe which another user may read.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    match output.is_file() && output.mode() & 0o044 != 0 {
+    let is_exposed = output.mode() & 0o044 != 0 || output.uid() != geteuid().as_raw();
+    match is_exposed && (output.is_file() || output.file_type().is_fifo()) {
         true => Err(Error::new(
-            "the output contains secrets, and other users may read the file to which it is redirected: use a pipe, or remove the file and run `umask 077` first",
+            "the output contains secrets, and another user may read the file to which it is redirected: pass it on with `|`, or remove the file and run `umask 077` first",
         )),
         false => Ok(()),
     }
@@ -113,4 +165,46 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
     let renamed =
         fs::rename(from, to).and_then(|()| File::open(to.with_file_name("."))?.sync_all());
     renamed.map_err(Error::file(to))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fs::Permissions;
+    use std::os::unix::fs::{PermissionsExt, chown, symlink};
+
+    use super::*;
+
+    #[test]
+    fn path_through_a_shared_directory_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        let [shared, link] = ["shared", "link"].map(|name| top.path().join(name));
+        fs::create_dir_all(shared.join("own")).unwrap();
+        symlink("shared/own", &link).unwrap();
+        write_secret(&link.join("seed"), "secret").unwrap();
+        for (mode, is_safe) in [(0o777, false), (0o1777, true), (0o755, true)] {
+            fs::set_permissions(&shared, Permissions::from_mode(mode)).unwrap();
+            for own in [&link, &link.join(""), &shared.join("own")] {
+                assert_eq!(create_own_directory(own).is_ok(), is_safe);
+                assert_eq!(read_secret_text(&own.join("seed")).is_ok(), is_safe);
+            }
+            let new = link.join(mode.to_string());
+            assert_eq!(write_secret(&new, "secret").is_ok(), is_safe);
+        }
+    }
+
+    #[test]
+    fn secret_of_another_user_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        let path = top.path().join("seed");
+        write_secret(&path, "planted").unwrap();
+        if chown(&path, Some(geteuid().as_raw() + 1), None).is_err() {
+            let _ = writeln!(
+                io::stderr(),
+                "SKIPPED: only root can create a file of another user"
+            );
+            return;
+        }
+        let error = read_secret_text(&path).unwrap_err().to_string();
+        assert!(error.contains(FOREIGN), "{error}");
+    }
 }

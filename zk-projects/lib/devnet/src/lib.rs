@@ -9,7 +9,7 @@
 //!
 //! The parts of a directory belong together: a key is compared with the deployed verifier before it is used, and no transaction goes to an
 //! address without code. If a command fails after [`Devnet::submit`], its error says that the transaction took effect. A command never writes
-//! through a link in the directory, and refuses a directory of another user.
+//! through a link in the directory, and refuses a path that another user could redirect.
 //!
 //! # Limits
 //!
@@ -39,7 +39,7 @@ pub use args::{DevnetArgs, StoreArgs, parse_address};
 pub use demo::{Attack, DemoReport, Gas, milliseconds};
 pub use devnet::{Devnet, OPERATOR, now};
 pub use error::{Error, ErrorKind, Result};
-pub use files::{read, read_secret, read_secret_text};
+pub use files::{read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;
 pub use prover::{LoadedProver, TimedProof};
 

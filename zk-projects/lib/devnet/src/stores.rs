@@ -173,15 +173,15 @@ fn checked(location: &Location) -> Result<Location> {
     let Location::Directory(path) = location else {
         return Ok(location.clone());
     };
-    let path = std::path::absolute(path).map_err(Error::file(path))?;
+    let path = Path::new(".").join(path);
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(Error::file(&path)("expected the directory of a store"));
     };
     files::create_own_directory(parent)?;
-    let parent = parent.canonicalize().map_err(Error::file(parent))?;
-    let path = files::entry(&parent, name)?;
-    files::create_own_directory(&path)?;
-    Ok(Location::Directory(path))
+    files::create_own_directory(&files::entry(parent, name)?)?;
+    Ok(Location::Directory(
+        path.canonicalize().map_err(Error::file(&path))?,
+    ))
 }
 
 #[cfg(test)]

@@ -345,7 +345,7 @@ impl Type {
             (Self::String { length }, _) => format!("a string of {length} bytes"),
             (Self::Struct { fields, .. }, _) => {
                 let names: Vec<_> = fields.iter().map(|field| &*field.name).collect();
-                format!("a table with the keys {}", names.join(", "))
+                format!("a table with exactly the keys {}", names.join(", "))
             }
             _ => format!("an array of the type {self}"),
         }

@@ -88,7 +88,7 @@ pub enum KeyDirectoryError {
     #[error("{} is a file: pass the directory that `setup` created", .0.display())]
     NotADirectory(PathBuf),
     /// A file exists already.
-    #[error("{path} exists and is not overwritten, because proofs and contracts may depend on it", path = .0.display())]
+    #[error("{path} exists and is not overwritten, because proofs and contracts may depend on it: choose another directory, or remove the old keys", path = .0.display())]
     Exists(PathBuf),
     /// A file is malformed, or its key must not be used.
     #[error("{}: {source}", path.display())]
@@ -99,7 +99,7 @@ pub enum KeyDirectoryError {
         source: InvalidFile,
     },
     /// The key belongs to another statement, or to an earlier version of the circuit.
-    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected}). Pass the keys of this circuit, or create new ones with `zk-prove setup`", path.display())]
+    #[error("{}: the key is for another statement, or for an earlier version of it ({what}: found {found}, expected {expected}). Pass the keys of this circuit, or create new ones with `zk-prove setup` or `zk-prove noir setup`", path.display())]
     Differs {
         /// The file.
         path: PathBuf,

@@ -126,6 +126,38 @@ fn lost_leaves_are_replaced_only_by_the_same_list() {
 }
 
 #[test]
+fn group_with_members_and_values_is_restored_file_by_file() {
+    let [first, values, last] = [1, 2, 3].map(|number| [Fr::from(number)]);
+    let mut lost = Group::new(MemoryEngine::new());
+    let roots = [lost.add(&first), lost.add_values(&values), lost.add(&last)].map(Result::unwrap);
+    let mut group = Group::at_root(MemoryEngine::new(), roots[2]).with_earlier_roots(roots);
+    assert!(matches!(
+        group.add(&first),
+        Err(GroupError::PartlyRestored { leaves: 1 })
+    ));
+    assert!(matches!(group.add(&last), Err(GroupError::LeavesLost)));
+    assert!(matches!(
+        group.add_values(&values),
+        Err(GroupError::PartlyRestored { leaves: 2 })
+    ));
+    assert_eq!(group.add(&last).unwrap(), roots[2]);
+    assert_eq!(group.members().unwrap(), 2);
+}
+
+#[test]
+fn zeros_that_the_store_appends_do_not_change_the_next_root() {
+    let [ann, ben] = [1, 2].map(|seed| member(seed).leaf());
+    let mut honest = Group::new(MemoryEngine::new());
+    let (root, engine) = (honest.add(&[ann]).unwrap(), MemoryEngine::new());
+    let stored = zk_store::TreeStore::new("merkle/leaves", merkle_proof::statement::TREE);
+    stored
+        .follow(&engine, &[ann, Fr::from(0), Fr::from(0)], root)
+        .unwrap();
+    let next = Group::at_root(engine, root).add(&[ben]).unwrap();
+    assert_eq!(next, honest.add(&[ben]).unwrap());
+}
+
+#[test]
 fn repeated_leaves_and_values_do_not_count_as_members() {
     let mut group = Group::new(MemoryEngine::new());
     for _ in 0..2 {

@@ -100,10 +100,22 @@ fn note_of_another_mixer_or_without_deposit_is_refused() {
     let (mut other_chain, mut other_contract) = (call(), call());
     other_chain.chain_id = 2;
     other_contract.contract = [2; 20];
-    for other in [other_chain, other_contract] {
-        let error = mixer.withdrawal(&note(1), &other).unwrap_err();
+    for (seed, other) in [(2, &other_chain), (1, &other_contract)] {
+        let error = mixer.withdrawal(&note(seed), other).unwrap_err();
         assert!(matches!(error, MixerError::ForeignNote), "{error}");
     }
+    let after_a_fork = mixer.withdrawal(&note(1), &other_chain);
+    after_a_fork.expect("the deposit is in the tree");
+}
+
+#[test]
+fn foreign_key_between_the_leaves_does_not_block_withdrawals() {
+    let engine = MemoryEngine::new();
+    let key = [&b"mixer/deposits/node/"[..], &[0; 9], b"x"].concat();
+    storage::Engine::put(&engine, &key, &[0; 32]).unwrap();
+    let mut mixer = Mixer::new(engine);
+    mixer.follow(&deposits(&[1, 2])).unwrap();
+    mixer.withdrawal(&note(2), &call()).unwrap();
 }
 
 #[test]

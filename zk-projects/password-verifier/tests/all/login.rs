@@ -286,5 +286,5 @@ fn secrets_are_not_printed() {
     let random = &mut StdRng::seed_from_u64(4);
     assert_eq!(format!("{:?}", KeyFile::random(random)), "KeyFile(..)");
     let secrets = Secrets::derive("mail", "ann", b"secret", None, &[0; 16], Cost::MINIMUM).unwrap();
-    assert_eq!(format!("{secrets:?}"), "Secrets(Private(..))");
+    assert_eq!(format!("{secrets:?}"), "Secrets(..)");
 }

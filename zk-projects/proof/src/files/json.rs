@@ -46,7 +46,11 @@ pub fn read_document<T: DeserializeOwned>(
     let document =
         serde_path_to_error::deserialize(&mut deserializer).map_err(|error| JsonError {
             file,
-            field: error.path().to_string(),
+            // The path ends with `?` if the error is in the name of a field.
+            field: match error.path().to_string() {
+                path if path == "?" => ".".to_owned(),
+                path => path.trim_end_matches(".?").to_owned(),
+            },
             problem: without_value(&error.into_inner()),
         })?;
     deserializer.end().map_err(|error| JsonError {

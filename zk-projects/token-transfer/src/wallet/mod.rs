@@ -87,6 +87,11 @@ pub enum WalletError {
         /// The values of the wallet's notes.
         values: Vec<u128>,
     },
+    /// The transfer in [`TransferRequest::replaces`] spends none of the wallet's unspent notes.
+    #[error(
+        "the earlier transfer cannot be replaced: its notes are spent, or it was a deposit. Check whether it took effect"
+    )]
+    NotReplaceable,
     /// The balance is too small.
     #[error("the balance is too small: the transfer needs {needed}, the wallet has {balance}")]
     Insufficient {

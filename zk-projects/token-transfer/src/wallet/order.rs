@@ -4,10 +4,11 @@ use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, UniformRand};
 use ark_std::rand::{CryptoRng, Rng, RngCore};
 use gadgets::merkle::Path;
+use gadgets::nullifier;
 use storage::Engine;
 
 use super::{Event, OwnNote, PAIRS, Wallet, WalletError};
-use crate::keys::{Address, Pool};
+use crate::keys::Address;
 use crate::note::{Note, amount, encrypt_note};
 use crate::statement::{ExtData, Input, Private, Public, TREE};
 
@@ -15,7 +16,7 @@ use crate::statement::{ExtData, Input, Private, Public, TREE};
 /// sets `pay`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct TransferRequest {
-    /// Id of the contract's chain.
+    /// Current id of the contract's chain.
     pub chain_id: u64,
     /// Address of the shielding contract.
     pub contract: [u8; 20],
@@ -35,6 +36,9 @@ pub struct TransferRequest {
     pub fee: u128,
     /// True to withdraw exactly one whole note, without creating new notes. The wallet always does this if the pool is full.
     pub whole_note: bool,
+    /// The nullifiers of an earlier transfer that was sent, but is not on the chain. The new transfer spends the same notes, so that at most one
+    /// of the two takes effect. Set this to repeat or cancel a transfer: a proof never expires.
+    pub replaces: Option<[Fr; 2]>,
 }
 
 /// The inputs of a proof, and the data that is sent with it.
@@ -71,7 +75,11 @@ impl<E: Engine> Wallet<E> {
         let needed = paid
             .checked_add(order.amount_out)
             .ok_or(WalletError::TooLarge)?;
-        let chosen = choose(self.notes()?, needed.saturating_sub(order.amount_in))?;
+        let notes = self.spendable(order)?;
+        let mut chosen = choose(notes.clone(), needed.saturating_sub(order.amount_in))?;
+        if order.replaces.is_some() {
+            chosen = notes;
+        }
         let spent = chosen.iter().try_fold(order.amount_in, |sum, note| {
             sum.checked_add(note.note.value)
         });
@@ -99,17 +107,29 @@ impl<E: Engine> Wallet<E> {
         self.prepared(order, private, ciphertexts)
     }
 
+    /// Returns the notes that a transfer may spend.
+    fn spendable(&self, order: &TransferRequest) -> Result<Vec<OwnNote>, WalletError> {
+        let mut notes = self.notes()?;
+        if let Some(earlier) = order.replaces {
+            let key = self.keys.secret_key();
+            notes.retain(|own| {
+                earlier.contains(&nullifier::of_note(
+                    key,
+                    own.note.commitment(),
+                    own.position,
+                ))
+            });
+            if notes.is_empty() {
+                return Err(WalletError::NotReplaceable);
+            }
+        }
+        Ok(notes)
+    }
+
     fn check_pool(&self, order: &TransferRequest) -> Result<(), WalletError> {
-        let pool = Pool {
-            chain_id: order.chain_id,
-            contract: order.contract,
-        };
-        let mut addresses = order
-            .pay
-            .iter()
-            .map(|(to, _)| *to)
-            .chain([self.keys.address()]);
-        match addresses.all(|address| address.pool == pool) {
+        // The chain's current id may differ from the pool's, because of a fork.
+        let pool = self.keys.address().pool;
+        match order.contract == pool.contract && order.pay.is_none_or(|(to, _)| to.pool == pool) {
             true => Ok(()),
             false => Err(WalletError::ForeignPool),
         }
@@ -121,7 +141,7 @@ impl<E: Engine> Wallet<E> {
         order: &TransferRequest,
         random: &mut R,
     ) -> Result<PreparedTransfer, WalletError> {
-        let notes = self.notes()?;
+        let notes = self.spendable(order)?;
         let is_withdrawal = order.pay.is_none() && order.amount_in == 0;
         let found = notes
             .iter()

@@ -177,6 +177,37 @@ fn seed_has_other_keys_in_each_pool() {
 }
 
 #[test]
+fn notes_can_be_spent_after_a_fork_changed_the_chain_id() {
+    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(9), wallet(1), wallet(2));
+    execute(&mut ann, &mut ben, &deposit(100), random);
+    let mut pay = payment(ben.keys().address(), 30);
+    pay.chain_id = 2;
+    assert_eq!(execute(&mut ann, &mut ben, &pay, random).call.chain_id, 2);
+    assert_eq!(ben.balance().unwrap(), 30);
+}
+
+#[test]
+fn repeated_payment_spends_the_notes_of_the_first_attempt() {
+    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(10), wallet(1), wallet(2));
+    execute(&mut ann, &mut ben, &deposit(1000), random);
+    let mut pay = payment(ben.keys().address(), 300);
+    let withheld = ann.prepare(&pay, random).unwrap().event.nullifiers;
+    // Without `replaces`, the wallet would now choose this note.
+    execute(&mut ann, &mut ben, &deposit(300), random);
+    pay.replaces = Some(withheld);
+    let repeated = execute(&mut ann, &mut ben, &pay, random).event.nullifiers;
+    assert!(
+        repeated
+            .iter()
+            .any(|nullifier| withheld.contains(nullifier))
+    );
+    assert!(matches!(
+        ann.prepare(&pay, random),
+        Err(WalletError::NotReplaceable)
+    ));
+}
+
+#[test]
 fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
     let random = &mut StdRng::seed_from_u64(10);
     let engine = LimitedEngine::new(usize::MAX);

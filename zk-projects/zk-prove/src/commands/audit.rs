@@ -89,6 +89,9 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
             path.display()
         ));
     }
+    if arguments.sym.is_none() && !beside.exists() && !report.is_clean() {
+        notes.push("to see the names of the signals, compile with `circom --sym`".to_owned());
+    }
     report.notes.extend(notes);
     Ok(report)
 }

@@ -84,6 +84,7 @@ fn witness(wasm: &Path, input: &Path, wtns: &Path, output: Output) -> Result<Out
     let took = began.elapsed();
     let mut bytes = Zeroizing::new(Vec::new());
     wtns::write(&wires, &mut *bytes).map_err(CliError::io("write", wtns))?;
+    paths::refuse_existing(wtns)?;
     secrets::write_new(wtns, &bytes)?;
     output.print(&WitnessReport {
         witness: wtns,

@@ -127,7 +127,7 @@ impl<'d> Contract<'d> {
     /// Saves a new secret before it sends the reward, so that the reward is not lost if the program stops.
     fn offer(&mut self, file: &Path) -> Result<Done> {
         let secret = Zeroizing::new(Fr::rand(&mut OsRng));
-        secrets::write_new(file, Zeroizing::new(secret.to_string()).as_bytes())?;
+        devnet::write_secret(file, &Zeroizing::new(secret.to_string()))?;
         let call = Bounty::offerCall {
             hash: word(hash(&[*secret])),
         };

@@ -70,8 +70,14 @@ fn program_that_writes_to_the_store_cannot_add_a_member() {
     let before = fs::read(at.join(CHAIN)).unwrap();
     done(at, "merkle add --leaves intruder.leaf");
     fs::write(at.join(CHAIN), before).unwrap();
-    ends_with(1, at, "merkle signal --secret intruder");
-    assert!(done(at, "merkle signal --secret ann").contains("one of 1 members"));
+    ends_with(
+        1,
+        at,
+        "merkle signal --secret intruder --scope a --message b",
+    );
+    assert!(
+        done(at, "merkle signal --secret ann --scope a --message b").contains("one of 1 members")
+    );
 }
 
 #[test]
@@ -79,10 +85,12 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     let place = TempDir::new().unwrap();
     let at = place.path();
     done(at, "merkle add --leaves /dev/null");
-    // A command that was killed has left a key without a manifest.
     let keys = at.join("zk-devnet/keys/mixer");
     fs::create_dir(&keys).unwrap();
-    fs::write(keys.join("mixer.zkey"), "incomplete").unwrap();
+    fs::write(keys.join("mixer.zkey"), "of a ceremony").unwrap();
+    assert!(ends_with(1, at, "mixer deposit --note first").contains("no manifest.json"));
+    // A command that was killed leaves its key under this name.
+    fs::rename(&keys, keys.with_extension("unfinished")).unwrap();
     done(at, "mixer deposit --note first");
 
     let refused = |expected| {
@@ -177,6 +185,7 @@ fn links_are_not_followed_and_wallets_are_private() {
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o755)).unwrap();
     done(at, balance);
     assert_eq!(fs::read(at.join("thesis")).unwrap(), b"years of work");
+    assert_eq!(mode(&directory.join("LOCK")), 0o600);
     let mut entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
     let wallet = entries.find(|entry| entry.file_name().to_string_lossy().starts_with("wallet-"));
     assert_eq!(mode(&wallet.unwrap().path()), 0o700);
@@ -189,4 +198,30 @@ fn account_with_a_wrong_checksum_is_refused() {
         let command = format!("{command} --to 0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee");
         assert!(ends_with(2, place.path(), &command).contains("EIP-55"));
     }
+}
+
+#[test]
+fn secret_in_place_of_its_file_is_not_repeated() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "merkle new-identity --secret ann");
+    let secret = fs::read_to_string(at.join("ann")).unwrap();
+    let said = ends_with(2, at, &format!("merkle new-identity --secret={secret}"));
+    assert!(said.contains("contains a secret") && !said.contains(&secret));
+    let mut help = command_in(at, "merkle signal --help");
+    let output = help.env("ZK_PROVE_SECRET", &secret).output().unwrap();
+    assert_eq!((output.status.code(), output.stdout), (Some(2), Vec::new()));
+}
+
+#[test]
+fn each_directory_has_contracts_with_their_own_addresses() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    done(at, "mixer deposit --note note");
+    let said = ends_with(
+        1,
+        at,
+        &format!("mixer withdraw --note note --to {ACCOUNT} --dir other"),
+    );
+    assert!(said.contains("another chain or contract"), "{said}");
 }

@@ -220,7 +220,7 @@ fn input_errors_name_the_key_but_not_the_value() {
         (
             "frozen",
             "more = 31337\nfrozen",
-            "`account` must be a table with the keys owner, balance, frozen",
+            "`account` must be a table with exactly the keys owner, balance, frozen",
         ),
         ("amount", "amont", "the program has no parameter `amont`"),
         (
