@@ -126,8 +126,8 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), SecretError> {
         let directory = path
             .parent()
             .filter(|parent| !parent.as_os_str().is_empty());
-        let written = file
-            .write_all(bytes)
+        let written = refuse_ignored_mode(&file)
+            .and_then(|()| file.write_all(bytes))
             .and_then(|()| file.sync_all())
             // Sync the directory too: otherwise a power cut can remove the new file.
             .and_then(|()| File::open(directory.unwrap_or(Path::new(".")))?.sync_all());
@@ -144,6 +144,16 @@ pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), SecretError> {
             source,
         },
     })
+}
+
+/// Fails if other users can access a file that was created with mode 0600, as on FAT and on some shared folders.
+fn refuse_ignored_mode(file: &File) -> io::Result<()> {
+    match file.metadata()?.permissions().mode() & 0o077 {
+        0 => Ok(()),
+        _ => Err(io::Error::other(
+            "this file system cannot hide a file from other users: choose another place",
+        )),
+    }
 }
 
 /// A password or token. Never printed.
@@ -216,6 +226,12 @@ mod tests {
         fs::write(file.path(), text).unwrap();
         fs::set_permissions(file.path(), fs::Permissions::from_mode(mode)).unwrap();
         file
+    }
+
+    #[test]
+    fn no_secret_is_written_to_a_file_whose_mode_was_ignored() {
+        assert!(refuse_ignored_mode(file("", 0o755).as_file()).is_err());
+        assert!(refuse_ignored_mode(file("", 0o600).as_file()).is_ok());
     }
 
     #[test]

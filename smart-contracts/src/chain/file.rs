@@ -83,10 +83,10 @@ struct SavedAccount {
 }
 
 impl Chain {
-    /// Returns whether the directory contains a chain.
+    /// Returns whether the directory may contain a chain. After an I/O error it returns true, so that the caller does not replace a chain.
     #[must_use]
     pub fn exists(directory: &Path) -> bool {
-        directory.join(NAME).exists()
+        directory.join(NAME).try_exists().unwrap_or(true)
     }
 
     /// Writes the chain into an existing directory, and replaces the chain that it contains.

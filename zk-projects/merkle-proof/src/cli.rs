@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
@@ -66,10 +67,10 @@ enum Command {
         #[arg(long, value_name = "NUMBER", value_parser = proof::field_text::parse::<Fr>, conflicts_with = "secret")]
         value: Option<Fr>,
         /// Subject of the message. A member can send only one message on each subject
-        #[arg(long, alias = "topic", required_unless_present = "value")]
+        #[arg(long, alias = "topic", required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
         scope: Option<String>,
         /// The message. The proof is valid only for this message
-        #[arg(long, required_unless_present = "value")]
+        #[arg(long, required_unless_present = "value", value_parser = NonEmptyStringValueParser::new())]
         message: Option<String>,
     },
 }
@@ -238,7 +239,10 @@ impl<'w> GroupContract<'w> {
             added: after.saturating_sub(before),
             leaves: after,
             root: root.to_string(),
-            gas: self.devnet.call(OPERATOR, self.address, &call)?.gas,
+            gas: self
+                .devnet
+                .submit(OPERATOR, self.address, U256::ZERO, &call)?
+                .gas,
         })
     }
 

@@ -296,6 +296,11 @@ impl<'w> Pool<'w> {
     /// Returns the inputs of the proof for a withdrawal.
     fn input(&self, note: &Note, payment: &Payment) -> Result<(Public, Private)> {
         self.refuse_spent(note.nullifier_hash())?;
+        if payment.fee >= Some(DENOMINATION) {
+            return Err(Error::new(format_args!(
+                "--fee must be less than the deposit, {DENOMINATION} wei"
+            )));
+        }
         Ok(self.tree.withdrawal(note, &self.ext_data(payment))?)
     }
 

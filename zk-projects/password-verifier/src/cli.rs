@@ -16,6 +16,7 @@ use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
 use storage::Engine;
+use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
 
 use crate::{
@@ -142,6 +143,8 @@ struct Service<'w> {
     loaded: LoadedProver<Login>,
     address: Address,
     records: Registry<Box<dyn Engine>>,
+    /// A copy of the records in the devnet's directory. Other programs can change `records`, and an account is lost without its salt.
+    own_records: Registry<LogEngine>,
 }
 
 /// The result of a registration.
@@ -163,7 +166,7 @@ impl fmt::Display for Registered {
         match self.key_file {
             true => writeln!(
                 out,
-                "To log in you need the password, the key file and the salt in the store: keep a copy of the key file, and a backup of the store."
+                "You need the password and the key file to log in: keep a copy of the key file."
             ),
             false => writeln!(
                 out,
@@ -213,6 +216,7 @@ impl<'w> Service<'w> {
         let address = devnet.contract("registry", REGISTRY, &(verifier,))?;
         Ok(Self {
             records: Registry::new(devnet.shared_store("password-verifier")?, SERVICE),
+            own_records: Registry::new(devnet.private_store("password-salts")?, SERVICE),
             devnet,
             loaded,
             address,
@@ -268,6 +272,7 @@ impl<'w> Service<'w> {
         // Save the salt before the transaction: without the salt, the user could never log in. If the transaction fails, the name is still
         // free, and the next registration saves another salt.
         self.records.replace(of.user, &registration)?;
+        self.own_records.replace(of.user, &registration)?;
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
@@ -284,9 +289,11 @@ impl<'w> Service<'w> {
         if on_chain.commitment.is_zero() {
             return Err(LoginError::Unknown.into());
         }
-        let registration = self
-            .records
-            .registration(of.user, number(on_chain.commitment))?;
+        let commitment = number(on_chain.commitment);
+        let registration = match self.own_records.registration(of.user, commitment)? {
+            None => self.records.registration(of.user, commitment)?,
+            own => own,
+        };
         let registration = registration.ok_or_else(|| {
             Error::new("the store has no salt for the user's commitment in the contract: restore the store from a backup")
         })?;
@@ -393,7 +400,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn user_name_stays_free_if_its_salt_cannot_be_stored() {
+    fn no_account_is_lost_if_the_store_refuses_or_loses_its_salt() {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)
             .expect("the directory is new");
@@ -410,5 +417,8 @@ mod tests {
         service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
         let registered = service.register(&mut credentials, Some(&key));
         registered.expect("the name is still free");
+        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
+        let login = service.login(&credentials, "log in");
+        login.expect("the devnet has its own copy of the salt");
     }
 }

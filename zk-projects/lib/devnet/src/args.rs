@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use alloy_primitives::Address;
 use clap::Args;
 use program::CheckedKeyCache;
+use rustix::fs::Mode;
 use storage_tikv::Location;
 
 use crate::{Devnet, Report, Result};
@@ -39,7 +40,13 @@ impl DevnetArgs {
         checked_keys: CheckedKeyCache,
         command: impl FnOnce(&mut Devnet) -> Result<Report>,
     ) -> Result<Report> {
-        Devnet::open(self.directory(), checked_keys, None)?.run(command)
+        self.open(checked_keys, None)?.run(command)
+    }
+
+    /// Opens the devnet. From now on, the process creates only files that other users cannot access.
+    fn open(&self, checked_keys: CheckedKeyCache, store: Option<Location>) -> Result<Devnet> {
+        rustix::process::umask(Mode::RWXG | Mode::RWXO);
+        Devnet::open(self.directory(), checked_keys, store)
     }
 
     /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only that directory exists.
@@ -80,7 +87,9 @@ impl StoreArgs {
         checked_keys: CheckedKeyCache,
         command: impl FnOnce(&mut Devnet) -> Result<Report>,
     ) -> Result<Report> {
-        Devnet::open(self.place.directory(), checked_keys, self.store.clone())?.run(command)
+        self.place
+            .open(checked_keys, self.store.clone())?
+            .run(command)
     }
 }
 

@@ -53,8 +53,6 @@ pub fn read_secret<T: FromStr<Err: Display>>(path: &Path) -> Result<T> {
 ///
 /// If the file cannot be read, is not UTF-8, or another user could read or replace it.
 pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
-    // The file must exist before the check: another user could create it afterwards.
-    path.metadata().map_err(Error::file(path))?;
     refuse_foreign_path(path)?;
     let bytes = Zeroizing::new(secrets::read_private(path)?);
     let text =
@@ -68,7 +66,7 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 ///
 /// If the file exists, cannot be written, or another user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
-    refuse_foreign_path(path)?;
+    refuse_foreign_path(&path.with_file_name("."))?;
     Ok(secrets::write_new(path, text.as_bytes())?)
 }
 
@@ -93,32 +91,44 @@ fn others_may_write(found: &Metadata) -> bool {
     }
 }
 
-/// Refuses a path that another user could redirect: each existing part, also in the target of a link, must belong to the user or to root.
-/// Others may write only to a directory with the sticky bit, such as `/tmp`. The owner of the working directory is trusted.
+/// Refuses a path that another user could redirect. Each part, from the root directory on and also in the target of a link, must exist and
+/// belong to the user or to root. Others may write only to a directory with the sticky bit, such as `/tmp`.
 fn refuse_foreign_path(path: &Path) -> Result<()> {
-    let mut paths = vec![Path::new(".").join(path)];
+    let mut owners = vec![0, geteuid().as_raw()];
+    if geteuid().is_root() {
+        // In a container or with sudo, root often works in the directory of the person who started it.
+        owners.push(fs::metadata(".")?.uid());
+    }
+    let mut resolved = std::path::absolute(path).map_err(Error::file(path))?;
     for _ in 0..MAX_LINKS {
-        let Some(path) = paths.pop() else {
-            return Ok(());
-        };
-        // Remove a final `/`, with which the system would follow a link.
-        for part in PathBuf::from_iter(path.components()).ancestors() {
-            let found = match part.symlink_metadata() {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                found => found.map_err(Error::file(part))?,
-            };
-            let is_own = [0, geteuid().as_raw()].contains(&found.uid()) || part == Path::new(".");
-            let is_shared =
-                found.is_dir() && others_may_write(&found) && found.mode() & STICKY == 0;
-            if !is_own || is_shared {
-                return Err(Error::file(part)(FOREIGN));
-            }
-            if found.is_symlink() {
-                paths.push(part.with_file_name(part.read_link().map_err(Error::file(part))?));
-            }
+        match check_up_to_link(&resolved, &owners)? {
+            Some(next) => resolved = next,
+            None => return Ok(()),
         }
     }
     Err(Error::file(path)("the path contains too many links"))
+}
+
+/// Checks the parts of an absolute path in order, so that no other user can replace a part after its check. At the first link, returns the
+/// path with the link's target in its place.
+fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
+    let (mut part, mut rest) = (PathBuf::new(), path.components());
+    while let Some(component) = rest.next() {
+        part.push(component);
+        let found = part.symlink_metadata().map_err(Error::file(&part))?;
+        let is_shared = found.is_dir() && others_may_write(&found) && found.mode() & STICKY == 0;
+        if is_shared || !owners.contains(&found.uid()) {
+            return Err(Error::file(&part)(FOREIGN));
+        }
+        if found.is_symlink() {
+            let target = part.read_link().map_err(Error::file(&part))?;
+            // The shell's `<(command)` gives a link whose target is not a path.
+            let is_pipe =
+                part.starts_with("/proc") && target.to_string_lossy().starts_with("pipe:");
+            return Ok((!is_pipe).then(|| part.with_file_name(target).join(rest)));
+        }
+    }
+    Ok(None)
 }
 
 /// Refuses a standard output that is a file or a pipe which another user may read.
@@ -192,12 +202,28 @@ mod tests {
         }
     }
 
+    /// Another user could create the directory between the check and its use.
+    #[test]
+    fn path_through_a_missing_directory_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        assert!(refuse_foreign_path(&top.path().join("missing/.")).is_err());
+    }
+
+    #[test]
+    fn secret_is_read_from_a_pipe() {
+        let (reader, mut writer) = io::pipe().unwrap();
+        writer.write_all(b"secret").unwrap();
+        drop(writer);
+        let path = format!("/dev/fd/{}", std::os::fd::AsRawFd::as_raw_fd(&reader));
+        assert_eq!(*read_secret_text(Path::new(&path)).unwrap(), "secret");
+    }
+
     #[test]
     fn secret_of_another_user_is_refused() {
         let top = tempfile::tempdir().unwrap();
         let path = top.path().join("seed");
         write_secret(&path, "planted").unwrap();
-        if chown(&path, Some(geteuid().as_raw() + 1), None).is_err() {
+        if chown(&path, Some(61_234), None).is_err() {
             let _ = writeln!(
                 io::stderr(),
                 "SKIPPED: only root can create a file of another user"

@@ -173,7 +173,7 @@ fn checked(location: &Location) -> Result<Location> {
     let Location::Directory(path) = location else {
         return Ok(location.clone());
     };
-    let path = Path::new(".").join(path);
+    let path = std::path::absolute(path).map_err(Error::file(path))?;
     let (Some(parent), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(Error::file(&path)("expected the directory of a store"));
     };

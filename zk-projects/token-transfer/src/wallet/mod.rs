@@ -87,11 +87,16 @@ pub enum WalletError {
         /// The values of the wallet's notes.
         values: Vec<u128>,
     },
-    /// The transfer in [`TransferRequest::replaces`] spends none of the wallet's unspent notes.
+    /// The notes of the transfer in [`TransferRequest::replaces`] are spent.
     #[error(
-        "the earlier transfer cannot be replaced: its notes are spent, or it was a deposit. Check whether it took effect"
+        "the notes of the earlier transfer are spent: it has taken effect if its commitments are in an event, and otherwise it never will"
     )]
-    NotReplaceable,
+    ReplacedIsSpent,
+    /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
+    #[error(
+        "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again"
+    )]
+    ReplacedIsUnknown,
     /// The balance is too small.
     #[error("the balance is too small: the transfer needs {needed}, the wallet has {balance}")]
     Insufficient {
@@ -268,6 +273,9 @@ impl<E: Engine> Wallet<E> {
             dropped.for_each(|index| transaction.delete(event_key(index)));
             transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
+        }
+        // An earlier call may have failed during its rescan.
+        if self.engine.contains(RESCAN)? {
             self.rescan()?;
         }
         new.iter().try_for_each(|event| self.scan(event))?;

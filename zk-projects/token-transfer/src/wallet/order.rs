@@ -7,7 +7,7 @@ use gadgets::merkle::Path;
 use gadgets::nullifier;
 use storage::Engine;
 
-use super::{Event, OwnNote, PAIRS, Wallet, WalletError};
+use super::{Event, OwnNote, PAIRS, Wallet, WalletError, nullifier_key};
 use crate::keys::Address;
 use crate::note::{Note, amount, encrypt_note};
 use crate::statement::{ExtData, Input, Private, Public, TREE};
@@ -120,7 +120,11 @@ impl<E: Engine> Wallet<E> {
                 ))
             });
             if notes.is_empty() {
-                return Err(WalletError::NotReplaceable);
+                let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
+                return Err(match is_known(earlier[0])? || is_known(earlier[1])? {
+                    true => WalletError::ReplacedIsSpent,
+                    false => WalletError::ReplacedIsUnknown,
+                });
             }
         }
         Ok(notes)

@@ -203,7 +203,12 @@ fn repeated_payment_spends_the_notes_of_the_first_attempt() {
     );
     assert!(matches!(
         ann.prepare(&pay, random),
-        Err(WalletError::NotReplaceable)
+        Err(WalletError::ReplacedIsSpent)
+    ));
+    let after_a_reorganisation = wallet(1).prepare(&pay, random);
+    assert!(matches!(
+        after_a_reorganisation,
+        Err(WalletError::ReplacedIsUnknown)
     ));
 }
 

@@ -185,7 +185,9 @@ fn links_are_not_followed_and_wallets_are_private() {
     fs::set_permissions(&directory, fs::Permissions::from_mode(0o755)).unwrap();
     done(at, balance);
     assert_eq!(fs::read(at.join("thesis")).unwrap(), b"years of work");
-    assert_eq!(mode(&directory.join("LOCK")), 0o600);
+    for name in ["LOCK", "chain.json"] {
+        assert_eq!(mode(&directory.join(name)), 0o600);
+    }
     let mut entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
     let wallet = entries.find(|entry| entry.file_name().to_string_lossy().starts_with("wallet-"));
     assert_eq!(mode(&wallet.unwrap().path()), 0o700);
