@@ -1,7 +1,6 @@
 //! Proofs that are created, verified, changed and rerandomised.
 
-use ark_bn254::{Bn254, Fr, G1Affine, G1Projective, G2Affine, G2Projective};
-use ark_ec::pairing::Pairing;
+use ark_bn254::{Fr, G1Affine, G2Affine};
 use ark_ec::{AffineRepr, CurveGroup};
 use ark_ff::{Field, UniformRand};
 use bn254::curve::EncodingError;
@@ -164,33 +163,19 @@ fn proof_can_be_rerandomised_without_the_witness() {
     }
 }
 
-/// Returns the random parts of A and B: `r delta` in G1 and `s delta` in G2.
-fn randomness(circuit: &str, proof: &Proof) -> (G1Projective, G2Projective) {
-    let (key, wires) = (key(circuit), witness(circuit));
-    let a = msm(&key.a_g1, &wires) + key.verifying.alpha_g1;
-    let b = msm(&key.b_g2, &wires) + key.verifying.beta_g2;
-    (-a + proof.a, -b + proof.b)
-}
-
 #[test]
 fn each_proof_is_blinded_by_two_fresh_independent_numbers() {
-    let prover = Prover::new(key("multiplier")).unwrap();
-    let wires = witness("multiplier");
-    let mut random = seeded(1);
-    let one = prover.prove(&wires, &mut random).unwrap();
-    let other = prover.prove(&wires, &mut random).unwrap();
-    assert!(
-        one.a != other.a && one.b != other.b && one.c != other.c,
-        "randomness was used twice"
-    );
-    let delta = key("multiplier").delta_g1;
-    for proof in [one, other] {
-        let (r_delta, s_delta) = randomness("multiplier", &proof);
-        assert_ne!(r_delta, G1Projective::default(), "A is not blinded");
-        assert_ne!(s_delta, G2Projective::default(), "B is not blinded");
-        let r = Bn254::pairing(r_delta, key("multiplier").verifying.delta_g2);
-        let s = Bn254::pairing(delta, s_delta);
-        assert_ne!(r, s, "r and s are the same");
+    let (key, wires) = (key("multiplier"), witness("multiplier"));
+    let plain_a = msm(&key.a_g1, &wires) + key.verifying.alpha_g1;
+    let plain_b = msm(&key.b_g2, &wires) + key.verifying.beta_g2;
+    let delta = key.verifying.delta_g2;
+    let prover = Prover::new(key).unwrap();
+    let (mut random, mut same_random) = (seeded(1), seeded(1));
+    for _ in 0..2 {
+        let proof = prover.prove(&wires, &mut random).unwrap();
+        let [r, s] = [(); 2].map(|()| *ptau::ceremony::secret(&mut same_random));
+        assert_eq!(proof.a * r, plain_a);
+        assert_eq!(proof.b, (plain_b + delta * s) * r);
     }
 }
 
