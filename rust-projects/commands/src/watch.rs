@@ -96,6 +96,8 @@ pub struct Watches {
     keys: BTreeMap<Bytes, Watch>,
     /// Memory used by the watched keys, in bytes.
     bytes: usize,
+    /// True after a WATCH has failed. A client that pipelines its transaction must not run it unguarded.
+    is_incomplete: bool,
 }
 
 /// Returns the approximate memory for watching `key`, in bytes.
@@ -131,6 +133,7 @@ impl Watches {
         context: &Context<'_>,
         keys: &[Bytes],
     ) -> Result<Reply> {
+        let was_incomplete = std::mem::replace(&mut self.is_incomplete, true);
         let bytes: usize = keys.iter().map(|key| watched_bytes(key)).sum();
         if self.bytes + bytes > MAX_WATCHED_BYTES {
             return Ok(Reply::error(format!(
@@ -140,6 +143,7 @@ impl Watches {
         for key in keys {
             self.add(table, context, key)?;
         }
+        self.is_incomplete = was_incomplete;
         Ok(Reply::OK)
     }
 
@@ -158,7 +162,7 @@ impl Watches {
         });
         Self {
             keys: keys.collect(),
-            bytes: self.bytes,
+            ..*self
         }
     }
 
@@ -176,17 +180,18 @@ impl Watches {
         Ok(())
     }
 
-    /// Returns true if none of the watched keys has changed or expired since WATCH.
+    /// Returns true if no WATCH has failed, and none of the watched keys has changed or expired since WATCH.
     pub fn hold(&self, table: &WatchTable, now: StoreTime) -> bool {
-        self.keys.iter().all(|(engine_key, watch)| {
-            table.changed_at(engine_key) == Some(watch.changed_at)
-                && !watch.expires_at_ms.is_some_and(|at| now.has_passed(at))
-        })
+        !self.is_incomplete
+            && self.keys.iter().all(|(engine_key, watch)| {
+                table.changed_at(engine_key) == Some(watch.changed_at)
+                    && !watch.expires_at_ms.is_some_and(|at| now.has_passed(at))
+            })
     }
 
     /// Removes all watches.
     pub fn clear(&mut self, table: &mut WatchTable) {
-        self.bytes = 0;
+        (self.bytes, self.is_incomplete) = (0, false);
         for engine_key in std::mem::take(&mut self.keys).into_keys() {
             table.unwatch(&engine_key);
         }

@@ -104,6 +104,15 @@ fn the_memory_for_watched_keys_is_limited() {
     // One key that is longer than the limit on the memory of all watched keys.
     let endless = Bytes::from(vec![b'x'; 9 << 20]);
     assert!(is_refused(&watch(&mut session, &[endless])));
+    for expected in [Reply::NullArray, Reply::Array(Vec::new())] {
+        let mut send = |line| handle(&mut session, &data, &mut Batch::new(), &words(line)).unwrap();
+        send("MULTI");
+        assert_eq!(
+            send("EXEC"),
+            expected,
+            "a failed WATCH aborts one transaction"
+        );
+    }
     // Many keys that together exceed the limit.
     let key = |n: usize| Bytes::from(format!("{n:060000}"));
     let accepted = (0..1000).take_while(|&n| watch(&mut session, &[key(n)]) == Reply::OK);

@@ -32,9 +32,9 @@ pub enum ChainFileError {
         /// The operating system's error.
         error: std::io::Error,
     },
-    /// The new file has replaced the old one, but a power cut could still undo this.
-    #[error("cannot sync the directory of {}: {error}", path.display())]
-    NotSynced {
+    /// The new file may have replaced the old one. Even a failed rename can have this effect.
+    #[error("{} may or may not have been saved: {error}", path.display())]
+    Uncertain {
         /// Path of the file.
         path: PathBuf,
         /// The operating system's error.
@@ -104,14 +104,14 @@ impl Chain {
             let _ = fs::remove_file(&temporary);
             let mut file = File::create_new(&temporary)?;
             file.write_all(&json)?;
-            file.sync_all()?;
-            fs::rename(&temporary, &path)
+            file.sync_all()
         };
         if let Err(error) = write() {
             return Err(ChainFileError::Io { path, error });
         }
-        let synced = File::open(directory).and_then(|directory| directory.sync_all());
-        synced.map_err(|error| ChainFileError::NotSynced { path, error })
+        let replaced =
+            fs::rename(&temporary, &path).and_then(|()| File::open(directory)?.sync_all());
+        replaced.map_err(|error| ChainFileError::Uncertain { path, error })
     }
 
     /// Reads the chain from a directory.

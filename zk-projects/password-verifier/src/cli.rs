@@ -133,6 +133,10 @@ fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>>
         "" => Err(Error::new(
             "no password: type it at the prompt, or pass a file with --password-file",
         )),
+        // The prompt replaces all invalid bytes by this character, so different passwords would be equal.
+        line if file.is_none() && line.contains(char::REPLACEMENT_CHARACTER) => Err(Error::new(
+            "the terminal does not use UTF-8: change its encoding, or pass a file with --password-file",
+        )),
         line => Ok(Zeroizing::new(line.to_owned())),
     }
 }

@@ -141,7 +141,10 @@ fn save(engine: &dyn Checkpoint, data_dir: &Path) -> Result<()> {
             remove(&old)?;
             RealFs.rename(&target, &old)?;
         }
-        RealFs.rename(&new, &target)?;
+        RealFs.rename(&new, &target).inspect_err(|_| {
+            // Give the old backup its name again. If this fails too, the first error is reported.
+            let _ = old_lock.is_some().then(|| RealFs.rename(&old, &target));
+        })?;
         RealFs.sync_dir(data_dir)?;
         remove(&old)
     });

@@ -30,7 +30,7 @@ pub(crate) fn run_in_background(work: impl FnOnce() + Send + 'static) {
     run_on(thread::Builder::new(), work);
 }
 
-/// Starts `work` on a new thread. The future returns its result, or an error if the thread cannot start or panics. Use this instead of tokio's
+/// Starts `work` on a new thread, within the current runtime. The future returns its result, or an error if the thread cannot start or panics. Use this instead of tokio's
 /// `spawn_blocking`, which then waits for one of its other threads, possibly forever.
 pub(crate) fn on_new_thread<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
@@ -43,7 +43,11 @@ fn result_on<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
 ) -> impl Future<Output = io::Result<T>> + use<T, F> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
-    let started = thread.spawn(move || drop(sender.send(work())));
+    let runtime = tokio::runtime::Handle::current();
+    let started = thread.spawn(move || {
+        let _entered = runtime.enter();
+        let _ = sender.send(work());
+    });
     async move {
         started.map_err(|error| io::Error::other(format!("cannot start a thread: {error}")))?;
         receiver
@@ -69,7 +73,12 @@ mod tests {
     async fn thread_that_cannot_start_gives_an_error() {
         for (stack_bytes, expected) in [(1 << 20, Some(7)), (usize::MAX / 4, None)] {
             let thread = thread::Builder::new().stack_size(stack_bytes);
-            assert_eq!(result_on(thread, || 7).await.ok(), expected);
+            assert_eq!(
+                result_on(thread, || (tokio::spawn(async {}), 7).1)
+                    .await
+                    .ok(),
+                expected
+            );
         }
     }
 

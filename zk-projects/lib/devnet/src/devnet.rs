@@ -148,7 +148,7 @@ impl Devnet {
     ) -> Result<Receipt<C::Return>> {
         let receipt = self.execute(from, to, value, call)?;
         let saved = self.chain.save(&self.directory);
-        self.took_effect |= matches!(saved, Ok(()) | Err(ChainFileError::NotSynced { .. }));
+        self.took_effect |= matches!(saved, Ok(()) | Err(ChainFileError::Uncertain { .. }));
         saved?;
         Ok(receipt)
     }
