@@ -149,7 +149,7 @@ fn command_fails_if_the_engine_cannot_be_read() {
             "{reply:?}"
         );
     }
-    for line in ["MULTI", "SET a 1", "INCR b"] {
+    for line in ["UNWATCH", "MULTI", "SET a 1", "INCR b"] {
         handle(&mut session, &Broken, &mut batch, &words(line)).unwrap();
     }
     handle(&mut session, &Broken, &mut batch, &words("EXEC")).unwrap_err();

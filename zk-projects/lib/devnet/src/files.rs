@@ -76,16 +76,17 @@ pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let found = created
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
-    match found.uid() == geteuid().as_raw() && !others_may_write(&found) {
+    match found.uid() == geteuid().as_raw() && !others_may_write(path, &found) {
         true => refuse_foreign_path(path),
         false => Err(Error::file(path)(FOREIGN)),
     }
 }
 
 /// Returns whether other users may write to a file. The user's primary group does not count, because many systems give each user a group
-/// and the umask 002.
-fn others_may_write(found: &Metadata) -> bool {
-    match found.gid() == getegid().as_raw() {
+/// and the umask 002. With an ACL, the group's bits stand for all users that the ACL names.
+fn others_may_write(path: &Path, found: &Metadata) -> bool {
+    let has_acl = || rustix::fs::getxattr(path, "system.posix_acl_access", &mut [0_u8; 0]).is_ok();
+    match found.gid() == getegid().as_raw() && !has_acl() {
         true => found.mode() & 0o002 != 0,
         false => found.mode() & 0o022 != 0,
     }
@@ -116,7 +117,8 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
     while let Some(component) = rest.next() {
         part.push(component);
         let found = part.symlink_metadata().map_err(Error::file(&part))?;
-        let is_shared = found.is_dir() && others_may_write(&found) && found.mode() & STICKY == 0;
+        let is_shared =
+            found.is_dir() && others_may_write(&part, &found) && found.mode() & STICKY == 0;
         if is_shared || !owners.contains(&found.uid()) {
             return Err(Error::file(&part)(FOREIGN));
         }
