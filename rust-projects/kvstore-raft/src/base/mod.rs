@@ -30,8 +30,9 @@ pub(crate) fn run_in_background(work: impl FnOnce() + Send + 'static) {
     run_on(thread::Builder::new(), work);
 }
 
-/// Starts `work` on a new thread, within the current runtime. The future returns its result, or an error if the thread cannot start or panics. Use this instead of tokio's
-/// `spawn_blocking`, which then waits for one of its other threads, possibly forever.
+/// Starts `work` on a new thread, within the current runtime. The future returns its result, or an error if the thread cannot start or panics.
+///
+/// Use this instead of tokio's `spawn_blocking`: if that cannot start a thread, it waits for one of its other threads, possibly forever.
 pub(crate) fn on_new_thread<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
 ) -> impl Future<Output = io::Result<T>> + use<T, F> {
