@@ -114,7 +114,15 @@ impl Application for App {
         | Command::Balance { file }) = &command;
         let create = matches!(command, Command::Mint { .. } | Command::Balance { .. });
         file.place.run(checked_keys, |devnet| {
+            let is_new = !file.wallet.exists();
             let mut account = Account::open(devnet, &file.wallet, create)?;
+            if is_new {
+                let path = file.wallet.display();
+                let _ = writeln!(
+                    io::stderr(),
+                    "created the new wallet {path}: keep a safe copy of this file"
+                );
+            }
             match &command {
                 Command::Mint { amount, .. } => Report::new(&account.mint(*amount)?),
                 Command::Send { to, amount, .. } => Report::new(&account.transfer(to, *amount)?),
@@ -420,11 +428,6 @@ fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
     if create && !path.exists() {
         let seed = Keys::random_seed(&mut OsRng);
         devnet::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
-        let _ = writeln!(
-            io::stderr(),
-            "created the new wallet {}: keep a safe copy of this file",
-            path.display()
-        );
     }
     let text = read_secret_text(path)?;
     decode_checksummed(SEED_PREFIX, &text).map_err(Error::file(path))
