@@ -82,7 +82,10 @@ impl SmallDisk {
     /// # Errors
     /// I/O errors.
     pub fn free(&self) -> io::Result<()> {
-        match std::fs::remove_file(self.filler()) {
+        // Truncate the file first. A process that another test is starting may still have it open, and would keep its space in use.
+        let filler = File::options().write(true).open(self.filler());
+        let truncated = filler.and_then(|file| file.set_len(0));
+        match truncated.and_then(|()| std::fs::remove_file(self.filler())) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => Err(error),
             _ => Ok(()),
         }
@@ -114,6 +117,7 @@ mod tests {
             }
         };
         disk.fill().unwrap();
+        let _inherited = File::open(disk.filler()).unwrap();
         let write = || File::create(disk.dir.join("more"))?.write_all(&[1; 1 << 16]);
         assert_eq!(write().unwrap_err().kind(), io::ErrorKind::StorageFull);
         disk.free().unwrap();
