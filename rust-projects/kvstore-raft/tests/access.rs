@@ -401,6 +401,7 @@ fn web_pages_are_refused_on_the_peer_and_metrics_ports() {
         ("GET /livez", "Host: [::1]:80", "200"),
         ("GET /livez", "Sec-Fetch-Site: same-site", "403"),
         ("GET /livez", "Origin: null", "403"),
+        ("GET /livez", "Referer: http://example.com/", "403"),
         ("GET /livez", "Host: localhost.example:80", "403"),
         (
             "POST /tikvpb.Tikv/RawPut",

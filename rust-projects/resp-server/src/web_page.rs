@@ -11,6 +11,7 @@ pub const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the
 /// or `localhost`, because the owner of any other name can let it point to this machine (DNS rebinding).
 pub fn is_from_web_page<'a>(header: impl Fn(&str) -> Option<&'a [u8]>, is_loopback: bool) -> bool {
     header("origin").is_some()
+        || header("referer").is_some()
         || header("sec-fetch-site").is_some_and(|site| site != b"none")
         || is_loopback
             && header("host").is_some_and(|host| !str::from_utf8(host).is_ok_and(is_fixed_host))

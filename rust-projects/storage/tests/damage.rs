@@ -533,6 +533,20 @@ fn cut_after_a_clean_close_is_not_a_torn_tail() {
 }
 
 #[test]
+fn zeros_before_an_earlier_clean_close_are_not_a_torn_tail() {
+    let fs = FaultFs::new();
+    open_roomy(&fs).put(b"old", b"durable").unwrap();
+    let engine = open_roomy(&fs);
+    engine.put(b"new", b"value").unwrap();
+    let crashed = fs.fork();
+    crashed.tamper(&tail(&crashed), |bytes| bytes[40..].fill(0));
+    assert!(!verify(&crashed).unwrap().is_sound());
+    assert!(matches!(open(&crashed), Err(Error::Corrupt { .. })));
+    repair(&crashed).unwrap();
+    open(&crashed).unwrap();
+}
+
+#[test]
 fn damage_at_the_end_of_a_checkpoint_is_not_a_torn_tail() {
     let fs = sample(false);
     let backup = Path::new("/backup");

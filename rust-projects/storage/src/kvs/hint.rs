@@ -285,12 +285,12 @@ pub(super) fn salt_of(bytes: &[u8], id: u32) -> Option<u64> {
     describes.then(|| u64::from_le_bytes(body[12..20].try_into().expect("eight bytes")))
 }
 
-/// Returns true if the hint file `bytes` was written for the segment with `header` when the segment had more than `len`
-/// bytes. These bytes were durable, so a crash cannot explain their loss.
-pub(super) fn shows_cut(bytes: &[u8], header: &Header, len: u64) -> bool {
+/// Returns the length that the segment with `header` had when the hint file `bytes` was written, or 0 if the file is damaged
+/// or belongs to another segment. These bytes were durable, so a crash cannot explain their loss.
+pub(super) fn durable_len(bytes: &[u8], header: &Header) -> u64 {
     let covered = bytes.get(20..).and_then(<[u8]>::first_chunk);
-    covered.is_some_and(|covered| u64::from_le_bytes(*covered) > len)
-        && salt_of(bytes, header.id) == Some(header.salt)
+    let covered = covered.filter(|_| salt_of(bytes, header.id) == Some(header.salt));
+    covered.map_or(0, |covered| u64::from_le_bytes(*covered))
 }
 
 /// For fuzzing: adds a valid checksum to `bytes` and decodes them as a hint file. Returns the number of records and of

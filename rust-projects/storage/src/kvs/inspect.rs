@@ -325,7 +325,7 @@ fn inspect_segment(
         findings.push(found.finding(FindingKind::Unreadable, offset, len, what));
     }
     let mut walk = Walk::new(&found.path, &bytes, header);
-    let scan = segment::scan(&bytes, &header, true, |frame| walk.frame(&frame));
+    let mut scan = segment::scan(&bytes, &header, true, |frame| walk.frame(&frame));
     walk.end();
     (report.frames, report.records) = (walk.frames, walk.records);
     report.footer = walk.footer;
@@ -335,9 +335,13 @@ fn inspect_segment(
         .and_then(|hint| Hint::decode(hint, &header, found.len));
     // A segment with a valid hint file cannot be torn: the hint file is written only after all data of the segment is
     // durable.
-    let is_cut = hint
+    let durable = hint
         .as_ref()
-        .is_some_and(|hint| hint::shows_cut(hint, &header, found.len));
+        .map_or(0, |hint| hint::durable_len(hint, &header));
+    if let Some(damage) = &mut scan.damage {
+        damage.durable = damage.durable.max(durable);
+    }
+    let is_cut = durable > found.len;
     let may_be_torn = is_tail && used.is_none() && unreadable.is_empty() && !is_cut;
     let mut fate = judge(
         found,

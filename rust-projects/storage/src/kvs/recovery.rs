@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use super::format::{HEADER_LEN, Header, SegmentKind};
-use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, hint_path, shows_cut};
+use super::hint::{Hint, HintBuilder, HintRecord, HintRecords, durable_len, hint_path};
 use super::index::{Builder, Index, Version};
 use super::options::{CutTail, Recovery};
 use super::segment::{self, Damage, MAX_OPEN_FILES, Segment, segment_id};
@@ -173,7 +173,7 @@ fn open_segment(
     let len = file.len()?;
     // A hint file is written only after the segment's footer was synced, so a segment with a valid hint file is
     // complete.
-    let hint = read_hint(files, path, &header, len)?;
+    let (hint, durable) = read_hint(files, path, &header, len)?;
     if is_tail && hint.is_none() && len > HEADER_LEN as u64 {
         file = log::save_segment(files, path)?;
     }
@@ -187,8 +187,9 @@ fn open_segment(
     recovery.scanned += 1;
     let bytes = segment.read_all()?;
     let mut builder = HintBuilder::new(header);
-    let scan = segment::scan(&bytes, &header, false, |frame| builder.add_frame(&frame));
-    if let Some(damage) = &scan.damage {
+    let mut scan = segment::scan(&bytes, &header, false, |frame| builder.add_frame(&frame));
+    if let Some(damage) = &mut scan.damage {
+        damage.durable = damage.durable.max(durable);
         check_torn(path, damage, is_tail)?;
         recovery.cut = Some(CutTail {
             path: path.to_owned(),
@@ -225,23 +226,25 @@ fn check_torn(path: &Path, damage: &Damage, is_tail: bool) -> Result<()> {
     Err(Error::corrupt(path, damage.offset, what))
 }
 
+/// Returns the segment's hint file if it is up to date, and the number of bytes that it shows to be durable.
 fn read_hint(
     files: &dyn FileSystem,
     path: &Path,
     header: &Header,
     len: u64,
-) -> Result<Option<Hint>> {
+) -> Result<(Option<Hint>, u64)> {
     let hint = hint_path(path);
     if !files.exists(&hint)? {
-        return Ok(None);
+        return Ok((None, 0));
     }
     // If the disk cannot read a block, the checksum is wrong, and the hint file is not used.
     let (bytes, _) = super::inspect::read_readable(files, &hint)?;
-    if shows_cut(&bytes, header, len) {
+    let durable = durable_len(&bytes, header);
+    if durable > len {
         let what = "the segment is shorter than its hint file records";
         return Err(Error::corrupt(path, len, what));
     }
-    Ok(Hint::decode(bytes, header, len))
+    Ok((Hint::decode(bytes, header, len), durable))
 }
 
 /// Seals all log segments except `tail`: after a crash, the segment before the newest one may lack its footer.
