@@ -71,7 +71,7 @@ struct User {
     /// The user's name
     #[arg(long = "user", value_name = "USER")]
     name: String,
-    /// File with the password, which only you can read. Default: ask for it
+    /// File whose first line is the password; only you may be able to read it. Default: ask for it
     #[arg(long, value_name = "FILE")]
     password_file: Option<PathBuf>,
 }

@@ -28,7 +28,7 @@ use storage::kvs::{LogEngine, Options};
 use storage_tikv::Location;
 
 use crate::stores::Stores;
-use crate::{Error, LoadedProver, Report, Result, files};
+use crate::{Error, ErrorKind, LoadedProver, Report, Result, files};
 
 /// The default sender of transactions. It has no private key: the local chain does not check
 /// signatures.
@@ -101,7 +101,9 @@ impl Devnet {
                 took_effect,
                 ..report
             }),
-            Err(error) if took_effect => Err(Error::took_effect(error)),
+            Err(error) if took_effect && error.kind() != ErrorKind::TookEffect => {
+                Err(Error::took_effect(error))
+            }
             Err(error) => Err(error),
         }
     }
@@ -149,8 +151,11 @@ impl Devnet {
         let receipt = self.execute(from, to, value, call)?;
         let saved = self.chain.save(&self.directory);
         self.took_effect |= matches!(saved, Ok(()) | Err(ChainFileError::Uncertain { .. }));
-        saved?;
-        Ok(receipt)
+        match saved {
+            Ok(()) => Ok(receipt),
+            Err(error @ ChainFileError::Uncertain { .. }) => Err(Error::may_have_effect(error)),
+            Err(error) => Err(error.into()),
+        }
     }
 
     fn execute<C: SolCall>(

@@ -20,7 +20,7 @@ pub enum ErrorKind {
     Failed,
     /// A contract reverted the transaction.
     Rejected,
-    /// The command's transaction is on the chain, and a later step failed. Repeating the command would pay twice.
+    /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the command could pay twice.
     TookEffect,
 }
 
@@ -47,6 +47,16 @@ impl Error {
             kind: ErrorKind::TookEffect,
             message: format!(
                 "the transaction took effect: do not repeat the command, and keep the files that it created. A later step failed: {cause}"
+            ),
+        }
+    }
+
+    /// Creates the error for a transaction whose outcome is unknown.
+    pub(crate) fn may_have_effect(cause: impl fmt::Display) -> Self {
+        Self {
+            kind: ErrorKind::TookEffect,
+            message: format!(
+                "{cause}. The transaction may have taken effect: keep the files that the command created, and check the result before you repeat it"
             ),
         }
     }

@@ -1,5 +1,6 @@
 //! Reading the user's files, and keeping the devnet's directory safe from other users.
 
+use std::ffi::OsStr;
 use std::fmt::Display;
 use std::fs::{self, DirBuilder, File, Metadata};
 use std::io::{self, Write};
@@ -64,22 +65,41 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 ///
 /// # Errors
 ///
-/// If the file exists, cannot be written, or another user could replace it.
+/// If the file exists, cannot be written, has the name of a temporary file, or another user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
+    let is_temporary = |name: &OsStr| {
+        name == "chain.json.new" || Path::new(name).extension() == Some("unfinished".as_ref())
+    };
+    if path.iter().any(is_temporary) {
+        return Err(Error::file(path)(
+            "zk-prove uses this name for a temporary file, which it deletes: choose another name",
+        ));
+    }
     refuse_foreign_path(&path.with_file_name("."))?;
     Ok(secrets::write_new(path, text.as_bytes())?)
 }
 
 /// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
-    let found = created
+    let found = create_synced(path)
         .and_then(|()| path.metadata())
         .map_err(Error::file(path))?;
     match found.uid() == geteuid().as_raw() && !others_may_write(path, &found) {
         true => refuse_foreign_path(path),
         false => Err(Error::file(path)(FOREIGN)),
     }
+}
+
+/// Creates a directory and its missing parents. Syncs their names, so that a power cut cannot remove them with their content.
+fn create_synced(path: &Path) -> io::Result<()> {
+    let path = std::path::absolute(path)?;
+    let missing = path.ancestors().take_while(|part| !part.is_dir()).count();
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(&path)?;
+    let mut parents = path.ancestors().skip(1).take(missing);
+    parents.try_for_each(|parent| File::open(parent)?.sync_all())
 }
 
 /// Returns whether other users may write to a file. The user's primary group does not count, because many systems give each user a group
@@ -209,6 +229,14 @@ mod tests {
     fn path_through_a_missing_directory_is_refused() {
         let top = tempfile::tempdir().unwrap();
         assert!(refuse_foreign_path(&top.path().join("missing/.")).is_err());
+    }
+
+    #[test]
+    fn secret_with_the_name_of_a_temporary_file_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        for name in ["chain.json.new", "stores.json.unfinished"] {
+            assert!(write_secret(&top.path().join(name), "secret").is_err());
+        }
     }
 
     #[test]
