@@ -1,5 +1,6 @@
 //! Reads the files of circom and snarkjs. If a file is of another kind than the command needs, the error says what to do.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
@@ -122,10 +123,26 @@ pub(crate) fn read_labelled_r1cs(path: &Path) -> Result<(R1cs, r1cs::Labels), Cl
     parse(path, &paths::map(path)?, Kind::Constraints, r1cs::read)
 }
 
+/// Reads the witness program `NAME_js/NAME.wasm`, and the names of its inputs from `NAME.sym` if this file exists.
 pub(crate) fn read_calculator(path: &Path) -> Result<Calculator, CliError> {
     let read = |bytes| Calculator::new(bytes, Limits::default());
     let bytes = paths::read(path)?;
-    parse(path, &bytes, Kind::WitnessProgram, read)
+    let calculator = parse(path, &bytes, Kind::WitnessProgram, read)?;
+    let name = path.file_name().unwrap_or_default();
+    let sym = path.with_file_name("..").join(name).with_extension("sym");
+    Ok(match paths::map(&sym) {
+        Ok(sym) => calculator.with_names(&sym),
+        Err(_) => calculator,
+    })
+}
+
+/// Reads the name of each wire from a `.sym` file.
+pub(crate) fn read_names(
+    sym: &Path,
+    labels: &r1cs::Labels,
+) -> Result<BTreeMap<u32, String>, CliError> {
+    circuit_audit::read_names(&String::from_utf8_lossy(&paths::map(sym)?), labels)
+        .map_err(CliError::file(sym))
 }
 
 pub(crate) fn read_witness(path: &Path) -> Result<Zeroizing<Vec<Fr>>, CliError> {

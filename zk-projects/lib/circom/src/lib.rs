@@ -24,6 +24,7 @@
 
 mod input;
 mod instance;
+mod names;
 mod native;
 
 use std::fmt;
@@ -35,6 +36,7 @@ use wasmi::{Engine, Module, TrapCode};
 use zeroize::Zeroizing;
 
 pub use self::input::{Inputs, read_inputs};
+pub use self::names::template_names;
 
 use self::instance::Run;
 
@@ -88,7 +90,10 @@ pub enum CircomError {
         /// Number of values in the input for the signal.
         found: usize,
     },
-    /// Inputs are missing. Their names are unknown, because the witness program contains only hashes of the names.
+    /// The input has no value for these signals.
+    #[error("inputs are missing: {}", .0.join(", ").escape_debug())]
+    MissingSignals(Vec<String>),
+    /// Inputs are missing. Without [`Calculator::with_names`], their names are unknown: the witness program contains only their hashes.
     #[error(
         "inputs are missing: the circuit takes {expected} values in all, the input has {found}. Compare it with the lines `signal input` of the main template"
     )]
@@ -142,6 +147,8 @@ impl std::error::Error for Exception {}
 pub struct Calculator {
     module: Module,
     limits: Limits,
+    /// Names of the main component's signals, if they are known.
+    signals: Vec<String>,
 }
 
 impl Calculator {
@@ -158,7 +165,20 @@ impl Calculator {
         let module = patched
             .map_or_else(|| Module::new(&engine, wasm), Ok)
             .map_err(CircomError::Program)?;
-        Ok(Self { module, limits })
+        Ok(Self {
+            module,
+            limits,
+            signals: Vec::new(),
+        })
+    }
+
+    /// Lets errors name missing inputs. `sym` is the content of the circuit's `.sym` file.
+    #[must_use]
+    pub fn with_names(self, sym: &[u8]) -> Self {
+        Self {
+            signals: names::main_signals(sym),
+            ..self
+        }
     }
 
     /// Computes the values of all wires. The first wire is the constant 1.
@@ -184,7 +204,7 @@ impl Calculator {
             return Err(CircomError::Field);
         }
         program.call::<_, ()>("init", (0_i32,))?;
-        check_inputs(program, inputs)?;
+        check_inputs(program, inputs, &self.signals)?;
         for (signal, values) in inputs.iter() {
             let (high, low) = hash(signal);
             for (index, value) in (0_i32..).zip(values) {
@@ -222,7 +242,7 @@ impl Program for Calculator {
 }
 
 /// Checks names and numbers of values before any input is set, because the last input starts the computation.
-fn check_inputs(program: &mut Run, inputs: &Inputs) -> Result<(), CircomError> {
+fn check_inputs(program: &mut Run, inputs: &Inputs, signals: &[String]) -> Result<(), CircomError> {
     let mut found = 0;
     for (signal, values) in inputs.iter() {
         let size: i32 = program.call("getInputSignalSize", hash(signal))?;
@@ -245,9 +265,18 @@ fn check_inputs(program: &mut Run, inputs: &Inputs) -> Result<(), CircomError> {
     }
     let expected = program.call::<_, i32>("getInputSize", ())?.cast_unsigned() as usize;
     if found == expected {
-        Ok(())
-    } else {
-        Err(CircomError::Missing { expected, found })
+        return Ok(());
+    }
+    let mut missing = Vec::new();
+    for signal in signals {
+        let is_given = inputs.iter().any(|(given, _)| given == signal);
+        if !is_given && program.call::<_, i32>("getInputSignalSize", hash(signal))? > 0 {
+            missing.push(signal.clone());
+        }
+    }
+    match missing.is_empty() {
+        true => Err(CircomError::Missing { expected, found }),
+        false => Err(CircomError::MissingSignals(missing)),
     }
 }
 

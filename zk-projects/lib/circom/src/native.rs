@@ -206,8 +206,7 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
     let (new_type, new_table) = (count(section::TYPES)?, count(section::TABLES)?);
     // A program that imports anything but functions is refused when it starts.
     let imported = count(section::IMPORTS)?;
-    let mut custom = sections.iter().filter(|(id, _)| *id == section::CUSTOM);
-    let slots = custom.find_map(|(_, content)| slots(Reader(content)))?;
+    let slots = slots(wasm)?;
 
     let mut out = header.to_vec();
     for (id, content) in &sections {
@@ -238,25 +237,30 @@ pub(super) fn patch(wasm: &[u8]) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Reads the custom section `name`. Returns a map from the index of each replaced function to its position in [`NATIVE`].
-fn slots(mut reader: Reader<'_>) -> Option<BTreeMap<u32, u8>> {
+/// Returns a map from the index of each replaced function to its position in [`NATIVE`].
+fn slots(wasm: &[u8]) -> Option<BTreeMap<u32, u8>> {
+    let names = function_names(wasm)?;
+    let slots = names.into_iter().filter_map(|(index, name)| {
+        let mut natives = (0..).zip(&NATIVE);
+        let (slot, _) = natives.find(|(_, native)| native.name.as_bytes() == name)?;
+        Some((index, slot))
+    });
+    Some(slots.collect())
+}
+
+/// Returns the index and the name of each function, from the custom section `name`. Returns `None` if `wasm` is malformed or has no names.
+pub(super) fn function_names(wasm: &[u8]) -> Option<Vec<(u32, &[u8])>> {
     const FUNCTION_NAMES: u8 = 1;
-    if reader.sized()? != b"name" {
-        return None;
-    }
-    let (_, names) = reader
-        .sections()?
-        .into_iter()
-        .find(|(id, _)| *id == FUNCTION_NAMES)?;
-    let (mut names, mut slots) = (Reader(names), BTreeMap::new());
-    for _ in 0..names.number()? {
-        let (index, name) = (names.number()?, names.sized()?);
-        let slot = (0..)
-            .zip(&NATIVE)
-            .find(|(_, native)| native.name.as_bytes() == name);
-        slots.extend(slot.map(|(slot, _)| (index, slot)));
-    }
-    Some(slots)
+    let mut sections = Reader(wasm.get(8..)?).sections()?.into_iter();
+    let parts = sections.find_map(|(id, content)| {
+        let mut reader = Reader(content);
+        (id == section::CUSTOM && reader.sized()? == b"name").then(|| reader.sections())?
+    })?;
+    let (_, names) = parts.into_iter().find(|(id, _)| *id == FUNCTION_NAMES)?;
+    let mut names = Reader(names);
+    (0..names.number()?)
+        .map(|_| Some((names.number()?, names.sized()?)))
+        .collect()
 }
 
 /// Returns the body of a function that passes its parameters to the native function in `slot` of the table.
@@ -346,7 +350,7 @@ mod tests {
     /// Returns a program that exports each function of [`NATIVE`] under its name.
     fn with_exports(wasm: &[u8]) -> Vec<u8> {
         let sections = Reader(&wasm[8..]).sections().unwrap();
-        let slots = slots(Reader(sections.last().unwrap().1)).unwrap();
+        let slots = slots(wasm).unwrap();
         assert_eq!(slots.len(), NATIVE.len());
         let mut out = wasm[..8].to_vec();
         for (id, content) in sections {

@@ -297,3 +297,16 @@ fn control_characters_are_removed_from_witness_program_messages() {
     }
     assert!(message_of(&chatty(b'~')).starts_with("~~"));
 }
+
+#[test]
+fn templates_are_named_by_their_numbers() {
+    let names = template_names(&golden("circuit.wasm"));
+    let expected = [(0, "Bits".to_owned()), (1, "Ranges".to_owned())];
+    assert_eq!(names, expected.into());
+}
+
+#[test]
+fn main_signals_are_named_without_their_last_indexes() {
+    let sym = b"1,1,2,main.out\n2,2,2,main.a[0][0]\n3,-1,2,main.a[0][1]\n4,3,2,main.p[1].x\n5,4,0,main.h.in\n";
+    assert_eq!(names::main_signals(sym), ["out", "a", "p[1].x"]);
+}

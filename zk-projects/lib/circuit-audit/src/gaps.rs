@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BinaryHeap};
 use super::report::{GapGroup, MissingRule};
 use super::system::{Places, Relation, System};
 use super::unique::Spread;
-use super::{curve, names};
+use super::{AuditOptions, curve, names};
 
 /// A place at which no rule applies.
 #[derive(Debug)]
@@ -74,15 +74,17 @@ impl Gaps {
         Self { gaps, order }
     }
 
-    /// Returns the gaps by component and missing rule, those with the most undecided wires first.
-    pub(super) fn groups(&self, system: &System, names: &BTreeMap<u32, String>) -> Vec<GapGroup> {
+    /// Returns the gaps by template, or else by component, and by missing rule. Those with the most undecided wires come first.
+    pub(super) fn groups(&self, system: &System, scope: &AuditOptions) -> Vec<GapGroup> {
         let mut groups = BTreeMap::new();
         for gap in &self.gaps {
             let wire = gap.wires.iter().find(|wire| **wire < system.own_wires);
-            let name = wire.and_then(|wire| names.get(wire));
+            let name = wire.and_then(|wire| scope.names.get(wire));
+            let template = wire.and_then(|wire| scope.templates.get(wire)).cloned();
             let component = name.map(|name| names::component(name));
-            let key = (component.clone(), gap.rule);
+            let key = (template.clone().or_else(|| component.clone()), gap.rule);
             let group = groups.entry(key).or_insert_with(|| GapGroup {
+                template,
                 component,
                 rule: gap.rule,
                 places: 0,

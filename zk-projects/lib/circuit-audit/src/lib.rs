@@ -51,7 +51,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ark_bn254::Fr;
 use num_bigint::BigUint;
 
-pub use self::names::{NamesError, read_names};
+pub use self::names::{NamesError, read_names, read_templates};
 pub use self::report::{
     Change, Finding, FindingKind, GapGroup, LocalSearch, MissingRule, Report, Verdict,
 };
@@ -70,6 +70,8 @@ use proof::statement::{Range, Statement};
 pub struct AuditOptions {
     /// Names of wires, for the report.
     pub names: BTreeMap<u32, String>,
+    /// Names of the templates that declare the wires, for the report.
+    pub templates: BTreeMap<u32, String>,
     /// Declared ranges: maps the number of a wire to `bits` if the wire's value must be below 2^bits. The verifier checks the ranges of
     /// public inputs, so the audit relies on them. The audit still reports ranges that the circuit does not enforce itself.
     pub ranges: BTreeMap<u32, u32>,
@@ -173,7 +175,7 @@ pub fn audit(
     let is_undecided = |wire: &u32| !analysis.unique.is_decided(*wire);
     let undecided: BTreeSet<u32> = (1..r1cs.wires).filter(is_undecided).collect();
     let inputs = r1cs.public_inputs + r1cs.private_inputs;
-    let gaps = analysis.gaps.groups(system, &scope.names);
+    let gaps = analysis.gaps.groups(system, scope);
     Ok(Report {
         constraints: r1cs.constraints(),
         wires: r1cs.wires,

@@ -1,4 +1,4 @@
-//! Names of signals from circom's `.sym` file. Each line is `label,wire,component,name`; the wire of a removed signal is -1.
+//! Names of signals from circom's `.sym` file. Each line is `label,wire,template,name`; the wire of a removed signal is -1.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use proof::files::r1cs::Labels;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum NamesError {
     /// A line does not have the four fields of a `.sym` file.
-    #[error("line {0} is not `label,wire,component,name`: pass the file that `circom --sym` wrote")]
+    #[error("line {0} is not `label,wire,template,name`: pass the file that `circom --sym` wrote")]
     Malformed(usize),
     /// A line gives a wire another label than the `.r1cs` file does.
     #[error("line {0} does not match the .r1cs file: create both files with `circom --r1cs --sym`")]
@@ -39,6 +39,23 @@ pub fn read_names(sym: &str, labels: &Labels) -> Result<BTreeMap<u32, String>, N
         names.insert(wire, name.escape_debug().to_string());
     }
     Ok(names)
+}
+
+/// Returns the template of each wire, for [`AuditOptions::templates`](crate::AuditOptions::templates). `templates` are the names for the
+/// numbers in the third column of `sym`. The result is empty if they belong to another circuit.
+#[must_use]
+pub fn read_templates(sym: &str, templates: &BTreeMap<u32, String>) -> BTreeMap<u32, String> {
+    let lines = sym.lines().filter_map(|line| {
+        let mut numbers = line.split(',').skip(1).map(str::parse::<u32>);
+        Some((numbers.next()?.ok(), numbers.next()?.ok()?))
+    });
+    // The main component comes first in the file, and its template has the highest number.
+    if lines.clone().next().map(|(_, main)| main).as_ref() != templates.keys().next_back() {
+        return BTreeMap::new();
+    }
+    lines
+        .filter_map(|(wire, number)| Some((wire?, templates.get(&number)?.clone())))
+        .collect()
 }
 
 /// Returns the component of a signal without indexes: `main.adders[].sum` for `main.adders[3].sum.out[0]`.

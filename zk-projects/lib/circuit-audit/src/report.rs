@@ -162,10 +162,12 @@ impl fmt::Display for MissingRule {
     }
 }
 
-/// The places in one component at which the audit stopped for the same reason.
+/// The places in one template, or in one component, at which the audit stopped for the same reason.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct GapGroup {
-    /// The path of the component without indexes, such as `main.adders[]`, if the names of the wires are known.
+    /// The name of the template, if it is known.
+    pub template: Option<String>,
+    /// The path of the first place's component without indexes, such as `main.adders[]`, if the names of the wires are known.
     pub component: Option<String>,
     /// The fact that a reviewer must check at each place.
     pub rule: MissingRule,
@@ -269,8 +271,11 @@ impl Report {
     }
 
     fn write_gap(&self, out: &mut fmt::Formatter<'_>, gap: &GapGroup) -> fmt::Result {
-        let component = gap.component.as_deref().unwrap_or("the circuit");
-        writeln!(out, "\nnot proved in {component}: {}", gap.rule)?;
+        let part = match &gap.template {
+            Some(template) => &format!("template {template}"),
+            None => gap.component.as_deref().unwrap_or("the circuit"),
+        };
+        writeln!(out, "\nnot proved in {part}: {}", gap.rule)?;
         let (places, signals) = (gap.places, gap.signals);
         writeln!(out, "  places: {places}, undecided signals: {signals}")?;
         if let (Some(wire), Some(constraint)) = (gap.wire, gap.constraint) {
@@ -280,10 +285,18 @@ impl Report {
         Ok(())
     }
 
-    fn write_finding(&self, out: &mut fmt::Formatter<'_>, finding: &Finding) -> fmt::Result {
+    /// Writes findings with the same explanation as one, with the second witness of the first.
+    fn write_findings(&self, out: &mut fmt::Formatter<'_>, alike: &[Finding]) -> fmt::Result {
+        let finding = &alike[0];
+        let all = |numbers: fn(&Finding) -> &Vec<u32>| {
+            let mut seen = BTreeSet::new();
+            let numbers = alike.iter().flat_map(numbers).copied();
+            Vec::from_iter(numbers.filter(|number| seen.insert(*number)))
+        };
+        let (wires, constraints) = (all(|it| &it.wires), all(|it| &it.constraints));
         writeln!(out, "\n{}: {}", finding.kind, finding.explanation)?;
-        if !finding.wires.is_empty() && finding.wires.len() != finding.changes.len() {
-            writeln!(out, "  signal numbers: {}", self.listed(&finding.wires))?;
+        if !wires.is_empty() && (alike.len() > 1 || wires.len() != finding.changes.len()) {
+            writeln!(out, "  signal numbers: {}", self.listed(&wires))?;
         }
         for Change { wire, from, to } in finding.changes.iter().take(LISTED) {
             let (wire, from, to) = (self.named(*wire), number(*from), number(*to));
@@ -292,8 +305,8 @@ impl Report {
         if finding.changes.len() > LISTED {
             writeln!(out, "  and {} more", finding.changes.len() - LISTED)?;
         }
-        if !finding.constraints.is_empty() {
-            let constraints = list(&finding.constraints, u32::to_string);
+        if !constraints.is_empty() {
+            let constraints = list(&constraints, u32::to_string);
             writeln!(out, "  constraint numbers: {constraints}")?;
         }
         Ok(())
@@ -342,8 +355,9 @@ impl fmt::Display for Report {
                 self.write_gap(out, gap)?;
             }
         }
-        for finding in &self.findings {
-            self.write_finding(out, finding)?;
+        let are_alike = |a: &Finding, b: &Finding| a.explanation == b.explanation;
+        for alike in self.findings.chunk_by(are_alike) {
+            self.write_findings(out, alike)?;
         }
         for note in &self.notes {
             writeln!(out, "\nnote: {note}")?;

@@ -24,7 +24,7 @@ msize mstore mstore8 mul mulmod mutable new not null number of ok or origin over
 promise proof public publicInputCount pure receive reference relocatable require return returndatacopy returndatasize returns revert sar sdiv sealed \
 selfbalance selfdestruct setup sgt shl shr signextend sizeof sload slt smod sstore static staticcall stop storage string struct sub super \
 supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify view virtual while xor \
-int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4";
+int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4 blobbasefee clz difficulty pc unicode";
 
 /// Returns the Solidity source of a verifier contract. `words` are the constants in the contract: the key, and how the key was created.
 pub(super) fn render(

@@ -3,14 +3,13 @@
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use circuit_audit::{AuditOptions, Report, audit, read_names};
-use proof::files::r1cs::Labels;
+use circuit_audit::{AuditOptions, Report, audit, read_templates};
 use proof::files::wtns;
 use zeroize::Zeroizing;
 
 use super::Outcome;
 use crate::error::CliError;
-use crate::formats::{read_labelled_r1cs, read_witness};
+use crate::formats::{read_labelled_r1cs, read_names, read_witness};
 use crate::output::Output;
 use crate::{paths, statements};
 
@@ -62,15 +61,18 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     let mut notes = Vec::new();
     let beside = path.with_extension("sym");
     let names = match &arguments.sym {
-        Some(sym) => names(sym, &labels)?,
-        None if beside.exists() => names(&beside, &labels).unwrap_or_else(|error| {
+        Some(sym) => read_names(sym, &labels)?,
+        None if beside.exists() => read_names(&beside, &labels).unwrap_or_else(|error| {
             notes.push(format!("the signals have no names: {error}"));
             BTreeMap::new()
         }),
         None => BTreeMap::new(),
     };
+    let sym = arguments.sym.as_ref().unwrap_or(&beside);
+    let templates = templates(path, sym).filter(|_| !names.is_empty());
     let options = AuditOptions {
         names,
+        templates: templates.unwrap_or_default(),
         removed_inputs: labels.private_inputs - circuit.private_inputs,
         ..AuditOptions::default()
     };
@@ -96,7 +98,11 @@ fn of_files(path: &Path, arguments: &Audit) -> Result<Report, CliError> {
     Ok(report)
 }
 
-fn names(path: &Path, labels: &Labels) -> Result<BTreeMap<u32, String>, CliError> {
-    let bytes = paths::map(path)?;
-    read_names(&String::from_utf8_lossy(&bytes), labels).map_err(CliError::file(path))
+/// Returns the template of each wire, or `None` if `sym` or the witness program that circom writes beside `r1cs` cannot be read.
+fn templates(r1cs: &Path, sym: &Path) -> Option<BTreeMap<u32, String>> {
+    let name = r1cs.file_stem()?.to_str()?;
+    let wasm = paths::map(&r1cs.with_file_name(format!("{name}_js/{name}.wasm"))).ok()?;
+    let sym = paths::map(sym).ok()?;
+    let templates = circom::template_names(&wasm);
+    Some(read_templates(&String::from_utf8_lossy(&sym), &templates))
 }

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use program::KeyDirectory;
+use program::{KeyDirectory, ManifestInput};
 use proof::digest::Digest;
 use proof::files::{json, r1cs};
 use proof::key::Origin;
@@ -72,9 +72,7 @@ fn verifier_source(
         (None, Some(_)) => Origin::Ceremony,
         (None, None) => Origin::Unknown,
     };
-    let mut names: Vec<_> = (0..key.public())
-        .map(|index| format!("input{index}"))
-        .collect();
+    let mut inputs = manifest.as_ref().map(|it| it.public_inputs.clone());
     if let Some(statement) = statement {
         let circuit = statements::find(statement)?.circuit()?;
         if let Some(proving) = proving.as_ref().filter(|_| manifest.is_none()) {
@@ -87,14 +85,20 @@ fn verifier_source(
                 expected: circuit.name,
             });
         }
-        names = circuit
-            .public_inputs
-            .into_iter()
-            .map(|input| input.name)
-            .collect();
+        inputs = Some(circuit.public_inputs);
     }
-    let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let source = solidity::export_as(abi.into(), &key, origin, contract, &names)?;
+    let export = |names: Vec<String>| {
+        let names: Vec<&str> = names.iter().map(String::as_str).collect();
+        solidity::export_as(abi.into(), &key, origin, contract, &names)
+    };
+    let identifier = |input: &ManifestInput| input.name.replace(['[', '.'], "_").replace(']', "");
+    let named = export(inputs.iter().flatten().map(identifier).collect());
+    // Number the inputs if their names are unknown, or are not allowed in Solidity.
+    let numbered = |_| export((0..key.public()).map(|at| format!("input{at}")).collect());
+    let source = match statement {
+        Some(_) => named?,
+        None => named.or_else(numbered)?,
+    };
     Ok(with_warning(origin, source))
 }
 

@@ -36,6 +36,27 @@ fn own_circuit_is_proved_with_two_commands() {
 }
 
 #[test]
+fn names_come_from_the_sym_file() {
+    let place = circuit_files();
+    let at = place.path();
+    fs::create_dir(at.join("circuit_js")).unwrap();
+    fs::rename(at.join("circuit.wasm"), at.join("circuit_js/circuit.wasm")).unwrap();
+    let sym = "1,1,1,main.total\n2,2,1,main.tag\n3,3,1,main.price\n4,4,1,main.amount\n";
+    fs::write(at.join("circuit.sym"), sym).unwrap();
+    done(at, "setup --r1cs circuit.r1cs --out keys");
+    let prove = PROVE.replace("circuit.wasm", "circuit_js/circuit.wasm");
+    assert!(done(at, &prove).contains("  tag = "));
+    assert!(done(at, "export solidity keys").contains("uint256 total, uint256 tag"));
+    fs::write(at.join("input.json"), r#"{"price": 1}"#).unwrap();
+    let said = ends_with(1, at, &prove);
+    assert!(said.contains("inputs are missing: tag, amount"), "{said}");
+
+    fs::write(at.join("circuit.sym"), sym.replace("tag", "address")).unwrap();
+    done(at, "setup --r1cs circuit.r1cs --out reserved");
+    assert!(done(at, "export solidity reserved").contains("uint256 input0, uint256 input1"));
+}
+
+#[test]
 fn closed_output_does_not_change_the_verdict() {
     let place = circuit_files();
     let at = place.path();

@@ -79,19 +79,25 @@ fn zero_test_of_an_undecided_value_is_not_reported() {
 }
 
 #[test]
-fn undecided_signals_are_listed_by_component_with_the_missing_rule() {
+fn undecided_signals_are_listed_by_template_with_the_missing_rule() {
     let mut circuit = Circuit::new(&[12, 3], &[]);
     let first = circuit.quotient(&wire(1), &wire(2));
     let power = circuit.fifth_power(&wire(first));
     let second = circuit.quotient(&wire(power), &wire(1));
     let sym = format!(
-        "9,-1,0,main.gone\n{first},{first},1,main.div[0].q\n{second},{second},1,main.div[1].q\n"
+        "9,-1,1,main.gone\n{first},{first},0,main.div[0].q\n{second},{second},0,main.div[1].q\n"
     );
-    let scope = AuditOptions {
-        names: read_names(&sym, &Labels::identity(&circuit.r1cs())).expect("valid"),
-        ..AuditOptions::default()
+    let report = |templates: &[&str]| {
+        let templates = (0..).zip(templates.iter().map(ToString::to_string));
+        circuit.audit_with(&AuditOptions {
+            names: read_names(&sym, &Labels::identity(&circuit.r1cs())).expect("valid"),
+            templates: crate::read_templates(&sym, &templates.collect()),
+            ..AuditOptions::default()
+        })
     };
-    assert_documented(&circuit.audit_with(&scope));
+    assert_documented(&report(&["Divide", "Main"]));
+    let of_another_circuit = report(&["Other"]).to_string();
+    assert!(of_another_circuit.contains("not proved in main.div[]:"));
 }
 
 #[test]

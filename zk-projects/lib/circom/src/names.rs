@@ -1,0 +1,39 @@
+//! The names of a circuit's templates and of its main signals, for messages.
+
+use std::collections::BTreeMap;
+
+use crate::native::function_names;
+
+/// Returns the name of each instance of a template, by the number that the third column of the `.sym` file contains. The result is empty
+/// if the witness program `wasm` contains no names.
+#[must_use]
+pub fn template_names(wasm: &[u8]) -> BTreeMap<u32, String> {
+    // The function that computes instance 7 of the template `Num2Bits` is called `Num2Bits_7_run`.
+    let template = |(_, name): (u32, &[u8])| {
+        let name = str::from_utf8(name).ok()?.strip_suffix("_run")?;
+        let (template, number) = name.rsplit_once('_')?;
+        Some((number.parse().ok()?, template.escape_debug().to_string()))
+    };
+    let names = function_names(wasm).unwrap_or_default();
+    names.into_iter().filter_map(template).collect()
+}
+
+/// Returns the names of the main component's signals as `input.json` spells them. They are the first lines of the `.sym` file.
+pub(super) fn main_signals(sym: &[u8]) -> Vec<String> {
+    let lines = sym.split(|byte| *byte == b'\n').map_while(|line| {
+        let mut fields = str::from_utf8(line).ok()?.trim_end().splitn(4, ',');
+        Some((fields.nth(2)?, fields.next()?.strip_prefix("main.")?))
+    });
+    let mut main = None;
+    let mut names: Vec<String> = Vec::new();
+    for (_, mut name) in lines.take_while(|(template, _)| main.get_or_insert(*template) == template)
+    {
+        while let Some((array, _)) = name.strip_suffix(']').and_then(|it| it.rsplit_once('[')) {
+            name = array;
+        }
+        if names.last().is_none_or(|last| last != name) {
+            names.push(name.to_owned());
+        }
+    }
+    names
+}
