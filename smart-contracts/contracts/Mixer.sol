@@ -18,14 +18,18 @@ contract Mixer is MerkleTree {
     error AlreadySpent();
     /// The fee is larger than the withdrawn amount.
     error FeeTooHigh();
-    /// The account refused the payment, or needed too much gas. The note is not spent.
+    /// The account refused the payment, needed too much gas, or is the zero address. The note is not spent.
     error PaymentFailed(address to);
+    /// The transaction needs a higher gas limit, so that the recipient gets all of its gas.
+    error TooLittleGas();
 
     event Deposited(uint256 indexed commitment, uint256 index, uint256 root);
     event Withdrawn(uint256 indexed nullifierHash, address recipient, address relayer, uint256 fee);
 
     /// Gas that the code of a recipient or relayer may use. Without a limit, a recipient could use up all the gas of its relayer.
     uint256 private constant PAYMENT_GAS = 100_000;
+    /// Upper bound for the gas that a payment needs besides `PAYMENT_GAS`: a new account, and the share that the caller keeps (EIP-150).
+    uint256 private constant CALL_GAS = 40_000;
 
     IVerifier public immutable verifier;
     /// What every deposit is, in wei.
@@ -79,6 +83,9 @@ contract Mixer is MerkleTree {
 
     function pay(address to, uint256 amount) private {
         if (amount == 0) return;
+        if (to == address(0)) revert PaymentFailed(to);
+        // The sender of a copied proof chooses the gas limit, and could otherwise make a recipient fail halfway.
+        if (to.code.length != 0 && gasleft() < PAYMENT_GAS + CALL_GAS) revert TooLittleGas();
         bool success;
         // Solidity's `call` would copy the returned data, at the caller's cost and beyond the gas limit.
         assembly ("memory-safe") {

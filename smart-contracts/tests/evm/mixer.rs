@@ -194,6 +194,29 @@ fn note_stays_unspent_if_recipient_or_relayer_reverts() {
 }
 
 #[test]
+fn ether_is_not_paid_to_the_zero_address() {
+    let mut scene = scene();
+    let to = Address::ZERO;
+    for (recipient, relayer) in [(to, CAROL), (BOB, to)] {
+        let call = scene.withdrawal(arbitrary(2), recipient, relayer, U256::ONE);
+        assert_reverts(scene.withdraw(&call), &Mixer::PaymentFailed { to });
+    }
+}
+
+#[test]
+fn sender_cannot_reduce_the_gas_of_the_recipient() {
+    let mut scene = scene();
+    let recipient = Address::repeat_byte(0x99);
+    scene.chain.put_code(recipient, Bytes::from_static(&[0]));
+    let call = scene.withdrawal(arbitrary(2), recipient, NOBODY, U256::ZERO);
+    let data = alloy_sol_types::SolCall::abi_encode(&call).into();
+    let chain = &mut scene.chain;
+    let sent = chain.send_with_gas(BOB, scene.mixer, U256::ZERO, data, 330_000);
+    assert_reverts(sent, &Mixer::TooLittleGas);
+    scene.withdraw(&call).unwrap();
+}
+
+#[test]
 fn recipient_cannot_use_up_the_gas_of_the_relayer() {
     let mut scene = scene();
     let hostile = Address::repeat_byte(0x99);
