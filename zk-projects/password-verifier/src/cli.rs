@@ -288,13 +288,15 @@ impl<'w> Service<'w> {
     }
 
     /// Creates the proof for a login that allows one action. Also returns the time at which the proof expires, in seconds since 1970.
-    fn prove(&self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
+    fn prove(&mut self, of: &Credentials<'_>, action: &str) -> Result<(TimedProof, u64)> {
         let on_chain = self.on_chain(of.user)?;
         if on_chain.commitment.is_zero() {
             return Err(LoginError::Unknown.into());
         }
         let commitment = number(on_chain.commitment);
-        let registration = match self.own_records.registration(of.user, commitment)? {
+        let own = self.own_records.registration(of.user, commitment)?;
+        let has_own_copy = own.is_some();
+        let registration = match own {
             None => self.records.registration(of.user, commitment)?,
             own => own,
         };
@@ -303,11 +305,6 @@ impl<'w> Service<'w> {
         })?;
         let (key, salt) = (of.key.as_ref(), &registration.salt);
         let secrets = Secrets::derive(SERVICE, of.user, of.password, key, salt, registration.cost)?;
-        if secrets.commitment() != registration.commitment {
-            return Err(Error::new(
-                "the password or the key file is wrong; nothing was sent",
-            ));
-        }
         let nonce = on_chain.nonce.saturating_to();
         // The contract compares the expiry with the chain's time, which can be ahead of this machine's clock.
         let now_s = self.devnet.chain().block().timestamp;
@@ -328,7 +325,10 @@ impl<'w> Service<'w> {
             action: intent.action,
             session: intent.session,
         };
-        let (public, private) = secrets.login(&intent, &challenge)?;
+        let (public, private) = secrets.login(commitment, &intent, &challenge)?;
+        if !has_own_copy {
+            self.own_records.replace(of.user, &registration)?;
+        }
         Ok((self.loaded.prove(&public, &private)?, challenge.expiry_s))
     }
 
@@ -424,5 +424,18 @@ mod tests {
         service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
         let login = service.login(&credentials, "log in");
         login.expect("the devnet has its own copy of the salt");
+
+        let empty = service.devnet.private_store("empty").expect("a new store");
+        let commitment = service.on_chain("ann").expect("registered").commitment;
+        let salt = service.own_records.registration("ann", number(commitment));
+        service.own_records = Registry::new(empty, SERVICE);
+        service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
+        let salt = salt.expect("readable").expect("stored");
+        service.records.replace("ann", &salt).expect("one write");
+        let login = service.login(&credentials, "log in");
+        login.expect("the store has the salt");
+        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
+        let login = service.login(&credentials, "log in");
+        login.expect("the previous login has restored the devnet's copy");
     }
 }

@@ -96,6 +96,9 @@ pub enum ClientError {
         "the challenge is for another {0} than you asked for: an attacker may have replaced it"
     )]
     OtherChallenge(&'static str),
+    /// The secrets are not those that the user has registered.
+    #[error("the password or the key file is wrong")]
+    WrongSecrets,
     /// Argon2 refuses the combination of parameters, or there is not enough memory.
     #[error("Argon2id cannot be computed: {0}")]
     Argon2(argon2::Error),
@@ -236,19 +239,21 @@ impl Secrets {
         })
     }
 
-    /// Returns the commitment to these secrets. If the registry has another commitment, the password or the key file is wrong.
+    /// Returns the commitment to these secrets.
     #[must_use]
     pub fn commitment(&self) -> Fr {
         self.private.commitment()
     }
 
-    /// Returns the inputs of the proof with which the user answers a login challenge.
+    /// Returns the inputs of the proof with which the user answers a login challenge. `registered` is the user's commitment in the registry.
     ///
     /// # Errors
     ///
-    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from `intent`.
+    /// [`ClientError::OtherChallenge`] if the challenge is for another user, or differs from `intent`. [`ClientError::WrongSecrets`] if the
+    /// secrets have another commitment: a proof without the key file would let the registry guess the password.
     pub fn login(
         &self,
+        registered: Fr,
         intent: &Intent,
         challenge: &Challenge,
     ) -> Result<(Public, Private), ClientError> {
@@ -278,8 +283,11 @@ impl Secrets {
                 return Err(ClientError::OtherChallenge(part));
             }
         }
+        if self.commitment() != registered {
+            return Err(ClientError::WrongSecrets);
+        }
         let public = Public {
-            commitment: self.commitment(),
+            commitment: registered,
             context: challenge.context(),
         };
         Ok((public, self.private.clone()))

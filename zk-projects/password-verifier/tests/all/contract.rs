@@ -72,7 +72,7 @@ impl Scene {
             nonce: Some(nonce),
             latest_expiry_s: EXPIRY_S,
         };
-        let (public, private) = ANN.login(&intent, &challenge).unwrap();
+        let (public, private) = ANN.login(ANN.commitment(), &intent, &challenge).unwrap();
         FIXTURE.prove(&public, &private)
     }
 

@@ -46,7 +46,9 @@ fn secrets(
 }
 
 fn prove(prover: &Prover, secrets: &Secrets, challenge: &Challenge) -> Proof {
-    let (public, private) = secrets.login(&INTENT, challenge).unwrap();
+    let (public, private) = secrets
+        .login(secrets.commitment(), &INTENT, challenge)
+        .unwrap();
     statement_suite::prove::<Login>(prover, &public, &private)
 }
 
@@ -186,19 +188,31 @@ fn client_answers_only_the_challenge_that_it_asked_for() {
         action: intent.action,
         session: SESSION,
     };
-    ann.login(&intent, &wanted).unwrap();
+    ann.login(ann.commitment(), &intent, &wanted).unwrap();
     for (part, change) in changes {
         let mut challenge = wanted.clone();
         change(&mut challenge);
-        let outcome = ann.login(&intent, &challenge).map(drop);
+        let outcome = ann.login(ann.commitment(), &intent, &challenge).map(drop);
         assert_eq!(outcome, Err(ClientError::OtherChallenge(part)));
     }
     let any_nonce = Intent {
         nonce: None,
         ..intent
     };
-    let outcome = ann.login(&any_nonce, &wanted).map(drop);
+    let outcome = ann.login(ann.commitment(), &any_nonce, &wanted).map(drop);
     assert_eq!(outcome, Err(ClientError::OtherChallenge("nonce")));
+}
+
+#[test]
+fn client_proves_nothing_if_the_key_file_is_missing() {
+    let random = &mut StdRng::seed_from_u64(2);
+    let mut registry = Registry::new(MemoryEngine::new(), "mail");
+    let key = KeyFile::random(random);
+    let ann = Secrets::register("mail", "ann", b"pw", Some(&key), Cost::MINIMUM, random).unwrap();
+    registry.register("ann", &ann).unwrap();
+    let challenge = registry.challenge("ann", ACTION, SESSION, NOW).unwrap();
+    let outcome = secrets(&registry, "ann", "pw", None).login(ann.commitment, &INTENT, &challenge);
+    assert_eq!(outcome.map(drop), Err(ClientError::WrongSecrets));
 }
 
 #[test]
