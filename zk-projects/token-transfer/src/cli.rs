@@ -60,7 +60,7 @@ enum Command {
         #[arg(long, value_name = "ADDRESS", value_parser = parse_recipient)]
         to: To,
         /// Amount in the token's smallest unit
-        #[arg(env = "ZK_PROVE_AMOUNT")]
+        #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true)]
         amount: u128,
     },
     /// Search all transfers for the wallet's notes again, for example after damage
@@ -388,6 +388,11 @@ impl<'w> Account<'w> {
                 pay: Some((*receiver, amount)),
                 ..self.order()
             },
+            To::Public(account) if !self.devnet.chain().code(*account).is_empty() => {
+                return Err(Error::new(format_args!(
+                    "{account} is a contract of the local chain, where the tokens would be lost"
+                )));
+            }
             To::Public(account) => TransferRequest {
                 amount_out: amount,
                 recipient: account.into_array(),

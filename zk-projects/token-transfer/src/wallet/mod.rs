@@ -39,7 +39,7 @@ use ark_bn254::Fr;
 use gadgets::merkle::MerkleError;
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
-use storage::{Batch, Direction, Engine, KeyRange};
+use storage::{Batch, Direction, Engine, KeyRange, Reader};
 use zk_store::{StoreError, Transaction, TreeStore, number_bytes, read_number};
 
 pub use event::Event;
@@ -51,6 +51,8 @@ use crate::statement::TREE;
 
 const EVENTS: &[u8] = b"token/event/";
 const RESCAN: &[u8] = b"wallet/rescan";
+/// Number of events that a rescan stores with one write.
+const RESCAN_PIECE: usize = 1024;
 
 const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
@@ -304,12 +306,16 @@ impl<E: Engine> Wallet<E> {
         batch.put(RESCAN, Vec::new());
         self.engine.write(&batch)?;
         let mut leaf = 0;
-        for index in 0..events {
-            let event = self.event(index)?;
+        for first in (0..events).step_by(RESCAN_PIECE) {
             let mut transaction = Transaction::new(&self.engine);
-            self.apply_event(&event, leaf, &mut transaction)?;
+            for index in (first..events).take(RESCAN_PIECE) {
+                let event = self.event(index)?;
+                self.apply_event(&event, leaf, &mut transaction)?;
+                leaf += u64::from(event.adds_leaf());
+            }
+            // Write after every piece. Other users can see when a process waits for the disk, and must not learn which events are ours.
+            transaction.put(RESCAN, Vec::new());
             transaction.commit()?;
-            leaf += u64::from(event.adds_leaf());
         }
         let mut batch = Batch::new();
         batch.delete(RESCAN);
@@ -345,11 +351,11 @@ impl<E: Engine> Wallet<E> {
         let mut concerns_us = false;
         for spent in event.nullifiers {
             let key = nullifier_key(spent);
-            let Some(position) = self.engine.get(&key)? else {
+            let Some(position) = transaction.get(&key)? else {
                 continue;
             };
             let note = self
-                .note(&position)?
+                .note(transaction, &position)?
                 .ok_or_else(|| StoreError::damaged(&key))?;
             entry.spent = entry.spent.saturating_add(note.note.value);
             transaction.put(spent_key(note.position), Vec::new());
@@ -430,9 +436,9 @@ impl<E: Engine> Wallet<E> {
         read.collect()
     }
 
-    fn note(&self, position: &[u8]) -> Result<Option<OwnNote>, WalletError> {
+    fn note(&self, store: &impl Reader, position: &[u8]) -> Result<Option<OwnNote>, WalletError> {
         let key = note_key(position);
-        let Some(value) = self.engine.get(&key)? else {
+        let Some(value) = store.get(&key)? else {
             return Ok(None);
         };
         let note = OwnNote::from_bytes(position, &value, self.keys.address().owner);

@@ -400,7 +400,10 @@ fn interrupted_rescan_is_repeated_when_the_wallet_opens() {
         }
         cut_short += 1;
     }
-    assert!(cut_short > 3, "there is a write for each event");
+    assert_eq!(
+        cut_short, 3,
+        "the wallet's own events cause no extra writes"
+    );
     // The rescan is complete: opening the wallet writes nothing more.
     engine.allow(0);
     drop(Wallet::open(engine, Keys::from_seed(&[1; 32], POOL)).unwrap());
