@@ -227,12 +227,17 @@ impl<E: Engine> Group<E> {
         let stored = LEAVES
             .root(&self.engine)
             .and_then(|stored| LEAVES.load(&self.engine, stored));
+        let mut candidates = Vec::new();
         for tree in stored
             .into_iter()
             .chain([LEAVES.load(&self.engine, empty)?])
         {
             let mut tree = self.without_trailing_zeros(tree)?;
             append_new(&mut tree, leaves)?;
+            candidates.push(tree);
+        }
+        candidates.sort_by_key(|tree| tree.root() != root);
+        for tree in candidates {
             let found = tree.root();
             if found == root || (found != empty && self.earlier_roots.contains(&found)) {
                 history::record(&self.engine, empty, tree.leaves(), found)?;

@@ -165,6 +165,7 @@ impl fmt::Display for RootUpdate {
 /// The result of sending a message, or of proving that a public value is in the tree.
 #[derive(Debug, Serialize)]
 struct SignalReceipt {
+    scope: String,
     message: String,
     leaves: u64,
     /// Number of leaves that are not public values.
@@ -180,11 +181,12 @@ impl fmt::Display for SignalReceipt {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (message, leaves) = (self.message.escape_debug(), self.leaves);
         let (members, proving) = (self.members, self.proving_ms);
+        let scope = self.scope.escape_debug();
         match self.gas {
             Some(gas) => {
                 writeln!(
                     out,
-                    "one of {members} members signals \"{message}\" ({gas} gas); proved in {proving} ms"
+                    "one of {members} members signals \"{message}\" about \"{scope}\" ({gas} gas); proved in {proving} ms"
                 )?;
                 if members < SMALL_ANONYMITY_SET {
                     writeln!(
@@ -280,7 +282,10 @@ impl<'w> GroupContract<'w> {
     fn signal(&mut self, member: &Identity, topic: &str, message: &str) -> Result<SignalReceipt> {
         let proved = self.prove(member, topic, message)?;
         let gas = self.send(topic, message, &proved)?;
-        self.receipt(message, &proved.0, Some(gas))
+        Ok(SignalReceipt {
+            scope: topic.to_owned(),
+            ..self.receipt(message, &proved.0, Some(gas))?
+        })
     }
 
     /// Proves that a public value is in the tree. Only the position of the value is hidden.
@@ -300,6 +305,7 @@ impl<'w> GroupContract<'w> {
         gas: Option<u64>,
     ) -> Result<SignalReceipt> {
         Ok(SignalReceipt {
+            scope: String::new(),
             message: message.to_owned(),
             leaves: self.group.leaves()?,
             members: self.group.members()?,

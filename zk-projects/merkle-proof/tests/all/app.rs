@@ -126,6 +126,16 @@ fn lost_leaves_are_replaced_only_by_the_same_list() {
 }
 
 #[test]
+fn list_without_a_removed_member_replaces_the_stored_one() {
+    let [ann, ben, cy] = [1, 2, 3].map(Fr::from);
+    let engine = statement_suite::LimitedEngine::new(usize::MAX);
+    let before = Group::new(engine.clone()).add(&[ann, ben, cy]).unwrap();
+    let root = Group::new(MemoryEngine::new()).add(&[ann, cy]).unwrap();
+    let mut group = Group::at_root(engine, root).with_earlier_roots([before]);
+    assert_eq!(group.add(&[ann, cy]).unwrap(), root);
+}
+
+#[test]
 fn group_with_members_and_values_is_restored_file_by_file() {
     let [first, values, last] = [1, 2, 3].map(|number| [Fr::from(number)]);
     let mut lost = Group::new(MemoryEngine::new());
