@@ -43,17 +43,17 @@ fn mixer_stores_deposits_in_the_cluster_but_no_secrets() {
     let place = tempfile::tempdir().unwrap();
     let at = place.path();
     done(at, &["mixer", "deposit", "--note", "first"]);
-    let second = ["mixer", "deposit", "--note", "second", "--store", &store];
-    done(at, &second);
-    let leaves = tree.get(b"mixer/deposits/leaves").unwrap().unwrap();
-    assert_eq!(
-        leaves[..],
-        2_u64.to_be_bytes(),
-        "the cluster must contain the copied deposit and the new one"
-    );
+    done(at, &["mixer", "deposit", "--note", "second"]);
     let to = "0x00000000000000000000000000000000000000b0";
+    let input = |note| {
+        [
+            "mixer", "input", "--note", note, "--to", to, "--store", &store,
+        ]
+    };
+    done(at, &input("first"));
+    let leaves = tree.get(b"mixer/deposits/leaves").unwrap().unwrap();
+    assert_eq!(leaves[..], 2_u64.to_be_bytes());
     let withdraw = ["mixer", "withdraw", "--note", "first", "--to", to, "--json"];
-    // The program has stored the address of the cluster, so the option `--store` is not needed any more.
     let withdrawn: serde_json::Value = serde_json::from_str(&done(at, &withdraw)).unwrap();
     assert_eq!(withdrawn["deposits"], 2);
     assert!(fails(at, &withdraw).contains("already withdrawn"));
@@ -71,12 +71,15 @@ fn mixer_stores_deposits_in_the_cluster_but_no_secrets() {
     }
 
     let other = tempfile::tempdir().unwrap();
-    let third = ["mixer", "deposit", "--note", "third", "--store", &store];
-    let refused = fails(other.path(), &third);
+    done(other.path(), &["mixer", "deposit", "--note", "third"]);
+    let refused = fails(other.path(), &input("third"));
     assert!(refused.contains("contains other data"), "{refused}");
 
     cluster.kill(1);
-    let refused = fails(at, &["mixer", "deposit", "--note", "fourth"]);
+    // A deposit does not use the store, which could otherwise link it to the withdrawal.
+    done(at, &["mixer", "deposit", "--note", "fourth"]);
+    // The program has stored the address of the cluster, so the option `--store` is not needed any more.
+    let refused = fails(at, &["mixer", "withdraw", "--note", "fourth", "--to", to]);
     let expected = refused.contains(&format!("{store}/mixer")) && refused.contains("kvs-node dev");
     assert!(expected, "{refused}");
 }

@@ -57,7 +57,7 @@ fn with_variables(command: Command, prefix: &str) -> Command {
     let command = command.mut_args(|option| match option.get_long() {
         Some(long) if option.get_action().takes_values() && option.get_env().is_none() => {
             let name = format!("{prefix}_{}", variable(long));
-            option.env(name)
+            option.env(name).hide_env_values(true)
         }
         _ => option,
     });

@@ -59,6 +59,9 @@ impl<E: Engine> Mixer<E> {
 
     /// Updates the stored tree. `deposits` are all events `Deposited` of the contract in order, each as commitment and root.
     ///
+    /// Call this only for a withdrawal. The store records the number of deposits at each call, so a call before or after a deposit would
+    /// show which deposit is the caller's.
+    ///
     /// # Errors
     ///
     /// If the commitments do not lead to the last root, or the store fails.

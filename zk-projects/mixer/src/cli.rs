@@ -8,8 +8,9 @@ use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use devnet::{
-    Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
-    Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, milliseconds, parse_address, read_secret,
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
+    Report, Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, milliseconds, parse_address,
+    read_secret,
 };
 use proof::files::json;
 use proof::verify::Proof;
@@ -44,7 +45,7 @@ enum Command {
     #[command(after_help = EXAMPLES)]
     Deposit {
         #[command(flatten)]
-        place: StoreArgs,
+        place: DevnetArgs,
         /// File to create for the note; only you can read it
         #[arg(long, value_name = "FILE")]
         note: PathBuf,
@@ -101,32 +102,33 @@ impl Application for App {
     }
 
     fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
-        let command = Command::from_arg_matches(arguments)?;
-        let (Command::Deposit { place, .. }
-        | Command::Input { place, .. }
-        | Command::Withdraw { place, .. }) = &command;
-        place.run(checked_keys, |devnet| {
-            let mut pool = Pool::open(devnet)?;
-            match &command {
-                Command::Deposit { note, .. } => Report::new(&pool.deposit(note)?),
-                Command::Input { note, payment, .. } => {
-                    let (public, private) = pool.input(&read_secret(note)?, payment)?;
-                    Report::secret_document(proof::input::write::<Withdraw>(
-                        &public, &private, false,
-                    ))
+        match Command::from_arg_matches(arguments)? {
+            Command::Deposit { place, note } => place.run(checked_keys, |devnet| {
+                Report::new(&Pool::open(devnet)?.deposit(&note)?)
+            }),
+            Command::Input {
+                place,
+                note,
+                payment,
+            } => place.run(checked_keys, |devnet| {
+                let (public, private) =
+                    Pool::open(devnet)?.input(&read_secret(&note)?, &payment)?;
+                Report::secret_document(proof::input::write::<Withdraw>(&public, &private, false))
+            }),
+            Command::Withdraw {
+                place,
+                note,
+                proof,
+                payment,
+            } => place.run(checked_keys, |devnet| {
+                let mut pool = Pool::open(devnet)?;
+                if let Some(note) = note {
+                    return Report::new(&pool.withdraw(&read_secret(&note)?, &payment)?);
                 }
-                Command::Withdraw {
-                    note: Some(note),
-                    payment,
-                    ..
-                } => Report::new(&pool.withdraw(&read_secret(note)?, payment)?),
-                Command::Withdraw { proof, payment, .. } => {
-                    let (proof, public) =
-                        pool.read_proof(&proof.clone().unwrap_or_default(), payment)?;
-                    Report::new(&pool.send(&proof, &public, payment)?)
-                }
-            }
-        })
+                let (proof, public) = pool.read_proof(&proof.unwrap_or_default(), &payment)?;
+                Report::new(&pool.send(&proof, &public, &payment)?)
+            }),
+        }
     }
 
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
@@ -134,12 +136,11 @@ impl Application for App {
     }
 }
 
-/// The mixer contract of a devnet, with the stored tree and the proving key.
+/// The mixer contract of a devnet, with its proving key.
 struct Pool<'w> {
     devnet: &'w mut Devnet,
     loaded: LoadedProver<Withdraw>,
     address: Address,
-    tree: Mixer<Box<dyn Engine>>,
 }
 
 /// The result of a deposit.
@@ -219,27 +220,26 @@ impl<'w> Pool<'w> {
     fn open(devnet: &'w mut Devnet) -> Result<Self> {
         let loaded = devnet.load_prover()?;
         let arguments = (devnet.verifier(&loaded)?, U256::from(DENOMINATION));
-        let mut pool = Self {
+        Ok(Self {
             address: devnet.contract("mixer", MIXER, &arguments)?,
-            tree: Mixer::new(devnet.shared_store("mixer")?),
             devnet,
             loaded,
-        };
-        pool.follow()?;
-        Ok(pool)
+        })
     }
 
     fn deposits(&self) -> impl Iterator<Item = contract::Deposited> {
         self.devnet.chain().events_of(self.address)
     }
 
-    /// Updates the stored tree from the contract's events.
-    fn follow(&mut self) -> Result<()> {
+    /// Opens the stored tree, and updates it from the contract's events. A deposit must not call this: see [`Mixer::follow`].
+    fn tree(&self) -> Result<Mixer<Box<dyn Engine>>> {
+        let mut tree = Mixer::new(self.devnet.shared_store("mixer")?);
         let deposits = self
             .deposits()
             .map(|event| (number(event.commitment), number(event.root)));
         let deposits: Vec<_> = deposits.collect();
-        Ok(self.tree.follow(&deposits)?)
+        tree.follow(&deposits)?;
+        Ok(tree)
     }
 
     /// Deposits ether with a new note. Saves the note first, in a new file of mode 0600, so that no deposit is lost if the program stops.
@@ -259,7 +259,6 @@ impl<'w> Pool<'w> {
             .find_map(|event| event.decode(self.address));
         let event: contract::Deposited =
             event.ok_or_else(|| Error::new("the contract did not confirm the deposit"))?;
-        self.follow()?;
         Ok(Deposited {
             note: note_file.to_owned(),
             index: event.index.saturating_to(),
@@ -301,7 +300,7 @@ impl<'w> Pool<'w> {
                 "--fee must be less than the deposit, {DENOMINATION} wei"
             )));
         }
-        Ok(self.tree.withdrawal(note, &self.ext_data(payment))?)
+        Ok(self.tree()?.withdrawal(note, &self.ext_data(payment))?)
     }
 
     /// Creates the proof for a withdrawal.

@@ -18,7 +18,7 @@ const EARLIER_DIRECTORY: &str = "zk-world";
 /// The directory with an application's local EVM.
 #[derive(Debug, Clone, Args)]
 pub struct DevnetArgs {
-    /// Directory with the local EVM, the keys and the applications' data; created if it does not exist. If `zk-devnet` does not exist, an
+    /// Directory with the local EVM, the keys and the applications' data; created if it does not exist, and closed to other users. If `zk-devnet` does not exist, an
     /// existing `zk-world` is used, which was the default in earlier versions
     #[arg(
         long,
@@ -98,11 +98,14 @@ impl StoreArgs {
 ///
 /// # Errors
 ///
-/// If the text is not `0x` and 40 hexadecimal digits, or its checksum is wrong.
+/// If the text is not `0x` and 40 hexadecimal digits, its checksum is wrong, or it is the address of a precompile.
 pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
     const FORM: &str = "expected 0x and 40 hexadecimal digits";
     let digits = text.strip_prefix("0x").ok_or(FORM)?;
     let address: Address = text.parse().map_err(|_| FORM)?;
+    if let Ok(1..=0x11 | 0x100) = u64::from_str_radix(digits, 16) {
+        return Err("this is the address of a precompile, where a payment would be lost");
+    }
     let has_checksum = digits != digits.to_lowercase() && digits != digits.to_uppercase();
     match has_checksum && address.to_checksum(None) != text {
         true => Err(
@@ -125,6 +128,7 @@ mod tests {
             ("0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAee", false),
             ("5aaeb6053f3e94c9b9a09f33669435e7ef1beaed", false),
             ("0x5aaeb6", false),
+            ("0x0000000000000000000000000000000000000004", false),
         ] {
             assert_eq!(parse_address(text).is_ok(), is_valid, "{text}");
         }

@@ -8,8 +8,8 @@
 //! DIR/wallet-.../...    a wallet's notes, which are secret and never moved
 //! ```
 
-use std::fs::{self, File, Permissions, TryLockError};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::fs::{self, File, TryLockError};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
@@ -36,6 +36,7 @@ pub const OPERATOR: Address = address!("0x00000000000000000000000000000000000a11
 /// Chain id that local development chains usually have.
 const CHAIN_ID: u64 = 31_337;
 const KEYS: &str = "keys";
+const LOCK: &str = "LOCK";
 
 /// A local EVM with deployed contracts, and the applications' data, in one directory.
 pub struct Devnet {
@@ -63,10 +64,13 @@ impl Devnet {
         checked_keys: CheckedKeyCache,
         store: Option<Location>,
     ) -> Result<Self> {
-        files::create_own_directory(directory)?;
+        files::create_private_directory(directory)?;
+        // A new directory may already contain a key from a ceremony.
+        let was_used = files::exists(&directory.join(LOCK))?;
         let lock = lock(directory)?;
+        files::entry(directory, "chain.json")?;
         if !Chain::exists(directory) {
-            if files::exists(&directory.join(KEYS))? {
+            if was_used && files::exists(&directory.join(KEYS))? {
                 return Err(Error::file(directory)(
                     "the directory has keys, but no chain.json: restore this file, or start again in a new directory with --dir",
                 ));
@@ -193,8 +197,7 @@ impl Devnet {
     /// If the store cannot be opened.
     pub fn private_store(&self, name: &str) -> Result<LogEngine> {
         let path = files::entry(&self.directory, name)?;
-        files::create_own_directory(&path)?;
-        fs::set_permissions(&path, Permissions::from_mode(0o700)).map_err(Error::file(&path))?;
+        files::create_private_directory(&path)?;
         Ok(LogEngine::open(&path, Options::default())?)
     }
 
@@ -309,7 +312,7 @@ fn verifier_name<S: R1csCircuit>() -> String {
 }
 
 fn lock(directory: &Path) -> Result<File> {
-    let path = files::entry(directory, "LOCK")?;
+    let path = files::entry(directory, LOCK)?;
     let file = File::options()
         .append(true)
         .create(true)

@@ -2,10 +2,10 @@
 
 use std::ffi::OsStr;
 use std::fmt::Display;
-use std::fs::{self, DirBuilder, File, Metadata};
-use std::io::{self, Write};
+use std::fs::{self, DirBuilder, File, Metadata, Permissions};
+use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -65,7 +65,7 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 ///
 /// # Errors
 ///
-/// If the file exists, cannot be written, has the name of a temporary file, or another user could replace it.
+/// If the file exists, cannot be written, has the name of a temporary file or a name like a secret, or another user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
     let is_temporary = |name: &OsStr| {
         name == "chain.json.new" || Path::new(name).extension() == Some("unfinished".as_ref())
@@ -75,8 +75,29 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
             "zk-prove uses this name for a temporary file, which it deletes: choose another name",
         ));
     }
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+    if name.len() > 64 && name.iter().all(u8::is_ascii_hexdigit) {
+        return Err(Error::new(
+            "the name of the file looks like a secret: pass the file that contains the secret",
+        ));
+    }
     refuse_foreign_path(&path.with_file_name("."))?;
     Ok(secrets::write_new(path, text.as_bytes())?)
+}
+
+/// Creates a directory unless it exists, and closes it to other users. Unlike the umask, this also overrides an ACL.
+///
+/// # Errors
+///
+/// If another user owns the directory, may write to it, or could redirect its path.
+pub fn create_private_directory(path: &Path) -> Result<()> {
+    create_own_directory(path)?;
+    let mode = || Ok(path.metadata()?.mode());
+    let close = |mode: u32| match mode & 0o077 {
+        0 => Ok(()),
+        _ => fs::set_permissions(path, Permissions::from_mode(mode & !0o077)),
+    };
+    mode().and_then(close).map_err(Error::file(path))
 }
 
 /// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
@@ -153,27 +174,39 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// Refuses a standard output that is a file or a pipe which another user may read.
+/// Refuses a standard output that is a file or a pipe which another user may read, or the terminal of another user.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    let is_exposed = output.mode() & 0o044 != 0 || output.uid() != geteuid().as_raw();
-    match is_exposed && (output.is_file() || output.file_type().is_fifo()) {
+    let is_foreign = output.uid() != geteuid().as_raw();
+    let is_exposed = match output.is_file() || output.file_type().is_fifo() {
+        true => is_foreign || output.mode() & 0o044 != 0,
+        false => is_foreign && io::stdout().is_terminal(),
+    };
+    match is_exposed {
         true => Err(Error::new(
-            "the output contains secrets, and another user may read the file to which it is redirected: pass it on with `|`, or remove the file and run `umask 077` first",
+            "the output contains secrets, and another user may read the file or terminal that receives it: pass it on with `|`, or remove the file and run `umask 077` first",
         )),
         false => Ok(()),
     }
 }
 
-/// Returns the path of `name` in `directory`. Refuses a link, and a directory that contains a link: writing to it would change another file.
+/// Returns the path of `name` in `directory`. Refuses a link, because writing to it would change another file. Refuses a file that
+/// another user has created, because that user may still change it. Also checks the content of a directory.
 pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf> {
     let path = directory.join(name);
-    if path.is_symlink() {
+    let found = match path.symlink_metadata() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(path),
+        found => found.map_err(Error::file(&path))?,
+    };
+    if found.is_symlink() {
         return Err(Error::file(&path)(
             "links are not followed: remove this link, or choose another directory",
         ));
     }
-    if path.is_dir() {
+    if ![0, geteuid().as_raw()].contains(&found.uid()) {
+        return Err(Error::file(&path)(FOREIGN));
+    }
+    if found.is_dir() {
         for child in fs::read_dir(&path).map_err(Error::file(&path))? {
             entry(&path, child.map_err(Error::file(&path))?.file_name())?;
         }
@@ -192,17 +225,19 @@ pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     rename(&unfinished, path)
 }
 
-/// Renames a file or a directory, and syncs the new name.
+/// Syncs a file or a directory, renames it, and syncs the new name.
 pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
-    let renamed =
-        fs::rename(from, to).and_then(|()| File::open(to.with_file_name("."))?.sync_all());
-    renamed.map_err(Error::file(to))
+    let rename = || {
+        File::open(from)?.sync_all()?;
+        fs::rename(from, to)?;
+        File::open(to.with_file_name("."))?.sync_all()
+    };
+    rename().map_err(Error::file(to))
 }
 
 #[cfg(test)]
 mod tests {
-    use std::fs::Permissions;
-    use std::os::unix::fs::{PermissionsExt, chown, symlink};
+    use std::os::unix::fs::{chown, symlink};
 
     use super::*;
 
@@ -232,9 +267,9 @@ mod tests {
     }
 
     #[test]
-    fn secret_with_the_name_of_a_temporary_file_is_refused() {
+    fn secret_is_not_saved_under_a_dangerous_name() {
         let top = tempfile::tempdir().unwrap();
-        for name in ["chain.json.new", "stores.json.unfinished"] {
+        for name in ["chain.json.new", "stores.json.unfinished", &"a1".repeat(36)] {
             assert!(write_secret(&top.path().join(name), "secret").is_err());
         }
     }
@@ -249,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn secret_of_another_user_is_refused() {
+    fn file_of_another_user_is_refused() {
         let top = tempfile::tempdir().unwrap();
         let path = top.path().join("seed");
         write_secret(&path, "planted").unwrap();
@@ -260,7 +295,10 @@ mod tests {
             );
             return;
         }
-        let error = read_secret_text(&path).unwrap_err().to_string();
-        assert!(error.contains(FOREIGN), "{error}");
+        let read = read_secret_text(&path).map(drop);
+        for outcome in [read, entry(top.path(), "seed").map(drop)] {
+            let error = outcome.unwrap_err().to_string();
+            assert!(error.contains(FOREIGN), "{error}");
+        }
     }
 }

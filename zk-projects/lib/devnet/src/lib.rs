@@ -39,7 +39,7 @@ pub use args::{DevnetArgs, StoreArgs, parse_address};
 pub use demo::{Attack, DemoReport, Gas, milliseconds};
 pub use devnet::{Devnet, OPERATOR, now};
 pub use error::{Error, ErrorKind, Result};
-pub use files::{read, read_secret, read_secret_text, write_secret};
+pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;
 pub use prover::{LoadedProver, TimedProof};
 

@@ -8,8 +8,8 @@
 //! ```
 //!
 //! A location outside the devnet's directory is used only if it is empty or has this devnet's mark, because a tree with events of two
-//! chains would be useless. Existing data is copied to the new location first. Until the copy is complete, the mark begins with `moving`,
-//! so that an interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its recorded location, the only
+//! chains would be useless. Existing data is copied to the new location first. Until the new location is recorded, the mark begins with
+//! `moving`, so that an interrupted copy is repeated. Afterwards the old copy loses its mark. If the store is not at its recorded location, the only
 //! other location that is accepted is one with the mark, such as the same directory after it was renamed.
 //!
 //! A store's directory and its parent must belong to the user and contain no links, because the engine follows links when it writes.
@@ -56,7 +56,7 @@ impl Stores {
     pub(crate) fn open(&self, name: &str) -> Result<Box<dyn Engine>> {
         let mut places = self.places()?;
         let source = match places.get(name) {
-            Some(text) => self.find(&text.parse().map_err(|_| self.damaged())?)?,
+            Some(text) => self.find(&text.parse().map_err(|_| self.damaged())?, true)?,
             None => {
                 let own = checked(&Location::Directory(self.directory.join(name)))?;
                 Some((own.open()?, own))
@@ -70,12 +70,13 @@ impl Stores {
         let (engine, old) = match source {
             Some((engine, current)) if current == wanted => return Ok(engine),
             Some((old, current)) => (self.copy(&*old, &current, &wanted)?, Some(old)),
-            None => (self.find(&wanted)?.ok_or_else(missing)?.0, None),
+            None => (self.find(&wanted, false)?.ok_or_else(missing)?.0, None),
         };
         places.insert(name.to_owned(), wanted.to_string());
         let text = serde_json::to_vec_pretty(&places).expect("names and addresses are texts");
         files::write(&self.directory.join(PLACES), &text)?;
         if let Some(old) = old {
+            engine.put(MARK, self.id()?.as_bytes())?;
             let mut batch = Batch::new();
             batch.delete(MARK);
             old.write(&batch)?;
@@ -83,19 +84,29 @@ impl Stores {
         Ok(engine)
     }
 
-    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the location, with an absolute path.
-    fn find(&self, location: &Location) -> Result<Option<(Box<dyn Engine>, Location)>> {
+    /// Opens the store at `location` if it exists and has this devnet's mark. Also returns the location, with an absolute path. A recorded
+    /// location contains a complete copy, even if its mark still says `moving`.
+    fn find(
+        &self,
+        location: &Location,
+        is_recorded: bool,
+    ) -> Result<Option<(Box<dyn Engine>, Location)>> {
         if matches!(location, Location::Directory(path) if !files::exists(path)?) {
             return Ok(None);
         }
         let location = checked(location)?;
         let engine = location.open()?;
-        let is_ours = engine.get(MARK)?.as_deref() == Some(self.id()?.as_bytes());
-        Ok(is_ours.then_some((engine, location)))
+        let (mark, id) = (engine.get(MARK)?.unwrap_or_default(), self.id()?);
+        if is_recorded && mark.strip_prefix(MOVING) == Some(id.as_bytes()) {
+            engine.put(MARK, id.as_bytes())?;
+        } else if mark != id {
+            return Ok(None);
+        }
+        Ok(Some((engine, location)))
     }
 
     fn places(&self) -> Result<BTreeMap<String, String>> {
-        let path = self.directory.join(PLACES);
+        let path = files::entry(&self.directory, PLACES)?;
         match files::exists(&path)? {
             true => serde_json::from_str(&files::read(&path)?).map_err(|_| self.damaged()),
             false => Ok(BTreeMap::new()),
@@ -104,7 +115,7 @@ impl Stores {
 
     /// Returns the random number that identifies this devnet. The first call creates the number.
     fn id(&self) -> Result<String> {
-        let path = self.directory.join(ID);
+        let path = files::entry(&self.directory, ID)?;
         if !files::exists(&path)? {
             let mut bytes = [0; 16];
             OsRng.fill_bytes(&mut bytes);
@@ -134,15 +145,14 @@ impl Stores {
         ))
     }
 
-    /// Copies the data of `source`, the store in `current`, to `wanted`, and marks the copy as part of this devnet.
+    /// Copies the data of `source`, the store in `current`, to `wanted`. The mark of the copy says `moving`.
     fn copy(
         &self,
         source: &dyn Engine,
         current: &Location,
         wanted: &Location,
     ) -> Result<Box<dyn Engine>> {
-        let id = self.id()?;
-        let moving = [MOVING, id.as_bytes()].concat();
+        let moving = [MOVING, self.id()?.as_bytes()].concat();
         let (target, found) = wanted.open_marked(MARK, &moving)?;
         if found.is_none_or(|found| found != moving) {
             return Err(self.taken(wanted, current));
@@ -163,7 +173,6 @@ impl Stores {
             }
         }
         target.write(&batch)?;
-        target.put(MARK, id.as_bytes())?;
         Ok(target)
     }
 }
@@ -178,7 +187,7 @@ fn checked(location: &Location) -> Result<Location> {
         return Err(Error::file(&path)("expected the directory of a store"));
     };
     files::create_own_directory(parent)?;
-    files::create_own_directory(&files::entry(parent, name)?)?;
+    files::create_private_directory(&files::entry(parent, name)?)?;
     Ok(Location::Directory(
         path.canonicalize().map_err(Error::file(&path))?,
     ))
@@ -281,6 +290,23 @@ mod tests {
         drop(before);
         let engine = stores.open("app").unwrap();
         assert_eq!(&engine.get(b"a").unwrap().unwrap()[..], b"whole");
+    }
+
+    #[test]
+    fn move_is_repeated_if_its_location_could_not_be_recorded() {
+        let [devnet, elsewhere] = [(); 2].map(|()| tempfile::tempdir().unwrap());
+        let open = |wanted| Stores::new(devnet.path(), wanted).open("app");
+        open(None).unwrap().put(b"a", b"1").unwrap();
+        let obstacle = devnet.path().join("stores.json.unfinished");
+        fs::create_dir(&obstacle).unwrap();
+        assert!(open(at(elsewhere.path())).is_err());
+        fs::remove_dir(obstacle).unwrap();
+        let engine = open(at(elsewhere.path())).unwrap();
+        // The next failure comes after the location was recorded.
+        let mark = engine.get(MARK).unwrap().unwrap();
+        engine.put(MARK, &[MOVING, &mark].concat()).unwrap();
+        drop(engine);
+        assert_eq!(open(None).unwrap().get(b"a").unwrap().unwrap(), "1");
     }
 
     #[test]

@@ -25,7 +25,8 @@ impl CheckedKeyCache {
         Self::default()
     }
 
-    /// Creates a cache in `folder`. The directory is created when it is first needed, and only its owner has access.
+    /// Creates a cache in `folder`. The directory is created when it is first needed, and only its owner has access. The caller must
+    /// make sure that no other user can change the directory.
     #[must_use]
     pub fn in_directory(folder: PathBuf) -> Self {
         Self {
@@ -45,7 +46,7 @@ impl CheckedKeyCache {
             return;
         };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(folder);
-        let _remembered = made.and_then(|()| File::create(path));
+        let _remembered = made.and_then(|()| File::create_new(path));
     }
 
     fn entry(&self, file: &Digest) -> Option<PathBuf> {

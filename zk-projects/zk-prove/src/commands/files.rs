@@ -40,6 +40,7 @@ pub(super) fn run(command: Groth16, output: Output) -> Result<Outcome, CliError>
 struct ProveReport {
     #[serde(flatten)]
     written: Written,
+    public_input_count: usize,
     loading_ms: f64,
     proving_ms: f64,
 }
@@ -48,6 +49,8 @@ impl fmt::Display for ProveReport {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (proof, public) = (self.written.proof.display(), self.written.public.display());
         writeln!(out, "proved and verified: {proof}, {public}")?;
+        let count = self.public_input_count;
+        writeln!(out, "values that the key makes public: {count}")?;
         writeln!(
             out,
             "key {} ms, proof {} ms",
@@ -127,6 +130,7 @@ fn prove_witness(
     let written = write_proof(out, &proof, prover.public(wires))?;
     output.print(&ProveReport {
         written,
+        public_input_count: prover.public(wires).len(),
         loading_ms: milliseconds(loaded - began),
         proving_ms: milliseconds(proved - loaded),
     })

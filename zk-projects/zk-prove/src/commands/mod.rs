@@ -94,12 +94,15 @@ fn write_proof(out: &Path, proof: &Proof, public: &[ark_bn254::Fr]) -> Result<Wr
     Ok(written)
 }
 
-/// Returns the cache of checked keys in the user's cache directory. Without such a directory, returns a disabled cache.
+/// Returns the cache of checked keys in the user's cache directory. Returns a disabled cache if there is no such directory, or if
+/// another user could change it.
 fn remembered() -> CheckedKeyCache {
     let of_home = || std::env::var_os("HOME").map(|home| PathBuf::from(home).join(".cache"));
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
-    match cache.filter(|path| path.is_absolute()).or_else(of_home) {
-        Some(cache) => CheckedKeyCache::in_directory(cache.join("zk-prove").join("checked-keys")),
+    let cache = cache.filter(|path| path.is_absolute()).or_else(of_home);
+    let folder = cache.map(|cache| cache.join("zk-prove").join("checked-keys"));
+    match folder.filter(|folder| devnet::create_private_directory(folder).is_ok()) {
+        Some(folder) => CheckedKeyCache::in_directory(folder),
         None => CheckedKeyCache::disabled(),
     }
 }

@@ -188,9 +188,26 @@ fn links_are_not_followed_and_wallets_are_private() {
     for name in ["LOCK", "chain.json"] {
         assert_eq!(mode(&directory.join(name)), 0o600);
     }
+    assert_eq!(mode(&directory), 0o700);
     let mut entries = fs::read_dir(directory).unwrap().map(Result::unwrap);
     let wallet = entries.find(|entry| entry.file_name().to_string_lossy().starts_with("wallet-"));
     assert_eq!(mode(&wallet.unwrap().path()), 0o700);
+}
+
+#[test]
+fn shared_cache_is_not_used_and_deposit_leaves_no_store() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    let cache = at.join("shared/zk-prove/checked-keys");
+    fs::create_dir_all(&cache).unwrap();
+    fs::set_permissions(&cache, fs::Permissions::from_mode(0o777)).unwrap();
+    // The key is already there, as after a ceremony.
+    done(at, "setup mixer --out zk-devnet/keys/mixer");
+    let mut deposit = command_in(at, "mixer deposit --note note");
+    let output = deposit.env("XDG_CACHE_HOME", at.join("shared")).output();
+    assert!(output.unwrap().status.success());
+    assert_eq!(fs::read_dir(cache).unwrap().count(), 0);
+    assert!(!at.join("zk-devnet/mixer").exists());
 }
 
 #[test]
