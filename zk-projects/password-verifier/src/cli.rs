@@ -245,7 +245,7 @@ impl<'w> Service<'w> {
         if !self.on_chain(of.user)?.commitment.is_zero() {
             return Err(Error::new(format_args!(
                 "the user name `{}` is already registered: log in, or choose another name",
-                of.user
+                of.user.escape_debug()
             )));
         }
         of.key = key_file.map(new_key_file).transpose()?;

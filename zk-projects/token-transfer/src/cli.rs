@@ -115,14 +115,15 @@ impl Application for App {
         let create = matches!(command, Command::Mint { .. } | Command::Balance { .. });
         file.place.run(checked_keys, |devnet| {
             let is_new = !file.wallet.exists();
-            let mut account = Account::open(devnet, &file.wallet, create)?;
-            if is_new {
+            let account = Account::open(devnet, &file.wallet, create);
+            if is_new && file.wallet.exists() {
                 let path = file.wallet.display();
                 let _ = writeln!(
                     io::stderr(),
                     "created the new wallet {path}: keep a safe copy of this file"
                 );
             }
+            let mut account = account?;
             match &command {
                 Command::Mint { amount, .. } => Report::new(&account.mint(*amount)?),
                 Command::Send { to, amount, .. } => Report::new(&account.transfer(to, *amount)?),

@@ -49,7 +49,7 @@ pub struct Devnet {
     /// True after a transaction of [`Self::submit`] is on the chain.
     took_effect: bool,
     /// A lock that is held while the program runs. Without it, two programs could overwrite each other's chain.
-    _lock: File,
+    _lock: [File; 2],
 }
 
 impl Devnet {
@@ -311,7 +311,8 @@ fn verifier_name<S: R1csCircuit>() -> String {
     format!("{}-verifier", S::NAME)
 }
 
-fn lock(directory: &Path) -> Result<File> {
+/// Locks the directory and the file `LOCK`. A user may remove the file, and earlier versions lock only the file.
+fn lock(directory: &Path) -> Result<[File; 2]> {
     let path = files::entry(directory, LOCK)?;
     let file = File::options()
         .append(true)
@@ -319,8 +320,9 @@ fn lock(directory: &Path) -> Result<File> {
         .mode(0o600)
         .open(&path);
     let file = file.map_err(Error::file(&path))?;
-    match file.try_lock() {
-        Ok(()) => Ok(file),
+    let itself = File::open(directory).map_err(Error::file(directory))?;
+    match file.try_lock().and_then(|()| itself.try_lock()) {
+        Ok(()) => Ok([file, itself]),
         Err(TryLockError::WouldBlock) => Err(Error::file(directory)(
             "the directory is in use by another zk-prove: try again when it has finished",
         )),

@@ -91,7 +91,7 @@ pub enum WalletError {
     },
     /// The notes of the transfer in [`TransferRequest::replaces`] are spent.
     #[error(
-        "the notes of the earlier transfer are spent: it has taken effect if its commitments are in an event, and otherwise it never will"
+        "the notes of the earlier transfer are spent: it or another attempt of this payment may have taken effect. Compare the event that spent them with all attempts before you pay again"
     )]
     ReplacedIsSpent,
     /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
