@@ -47,10 +47,15 @@ pub(crate) struct Pattern {
 
 impl Pattern {
     pub(crate) fn new(pattern: &[u8], case: Case) -> Self {
+        Self::for_texts(pattern, case, Limits::default().key_bytes)
+    }
+
+    /// Compiles a pattern for texts of at most `max_len` bytes.
+    pub(crate) fn for_texts(pattern: &[u8], case: Case, max_len: usize) -> Self {
         let (mut sets, mut stars) = (Vec::new(), Vec::new());
         let mut rest = pattern;
-        // Stop when the pattern has more items than the maximum length of a key in bytes: it can't match any key.
-        while !rest.is_empty() && sets.len() <= Limits::default().key_bytes {
+        // Stop when the pattern has more items than any text has bytes: it can't match.
+        while !rest.is_empty() && sets.len() <= max_len {
             if let Some(after) = rest.strip_prefix(b"*") {
                 if stars.last() != Some(&sets.len()) {
                     stars.push(sets.len());
@@ -74,10 +79,19 @@ impl Pattern {
         for state in stars {
             compiled.starred[state / 64] |= 1 << (state % 64);
         }
-        for (set, state) in sets.iter().zip(1..) {
+        // For an item such as `?`, it is faster to mark the bytes that it does not match, and to invert all such states at the end.
+        let mut inverted = vec![0; words];
+        for (mut set, state) in sets.into_iter().zip(1..) {
+            if set.0.iter().map(|word| word.count_ones()).sum::<u32>() > 128 {
+                set = set.complement();
+                inverted[state / 64] |= 1 << (state % 64);
+            }
             for byte in set.bytes() {
                 compiled.reached_by[byte * words + state / 64] |= 1 << (state % 64);
             }
+        }
+        for (reached, inverted) in compiled.reached_by.iter_mut().zip(inverted.iter().cycle()) {
+            *reached ^= inverted;
         }
         compiled
     }

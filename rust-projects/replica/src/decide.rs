@@ -52,7 +52,7 @@ pub(crate) struct Bounds {
     /// Limit on the reply to one reading command, in bytes. In a request that writes, the limit applies to all such replies together. It may differ
     /// between servers.
     pub(crate) read_replies: usize,
-    /// If true, a value with chunks counts as read as soon as a writing command finds it, so that the command cannot build a long reply first.
+    /// If true, a value with chunks counts as read as soon as a command finds it, so that the command cannot build a long reply first.
     pub(crate) counts_whole_values: bool,
     /// If true, blind writes always read the old value, and this counts as read. A request that may be discarded needs this limit: the old values
     /// stay, so any number of requests could read them again.
@@ -127,7 +127,10 @@ pub(crate) fn read(
     moment: Moment<'_>,
     bounds: Bounds,
 ) -> Result<Decided, MachineError> {
-    let budget = Budget::new(bounds.read_by_one_read);
+    let budget = Budget {
+        counts_whole_values: bounds.counts_whole_values,
+        ..Budget::new(bounds.read_by_one_read)
+    };
     let scanned = AtomicUsize::new(0);
     let expired_from_ms = AtomicU64::new(0);
     let metered = Metered {

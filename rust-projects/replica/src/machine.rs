@@ -533,6 +533,29 @@ impl Machine {
         decide::read(request, self.engine.latest(), moment, self.bounds)
     }
 
+    /// Like [`Self::read`], but returns `None` if the request scans keys, or reads more than [`backlog::allowance`] for its size.
+    pub(crate) fn read_if_cheap(
+        &self,
+        request: &Request,
+        now: StoreTime,
+    ) -> Result<Option<Decided>, MachineError> {
+        let scans = |args: &Vec<Bytes>| {
+            let command = commands::Command::parse(args);
+            command.is_ok_and(|command| matches!(command.name(), "KEYS" | "RANDOMKEY" | "SCAN"))
+        };
+        if request.iter().any(scans) {
+            return Ok(None);
+        }
+        let moment = Moment {
+            now,
+            ..self.own.moment(&self.local)
+        };
+        let allowance = backlog::allowance(request.iter().flatten().map(Bytes::len).sum());
+        let bounds = self.bounds.within(allowance);
+        let decided = decide::read(request, self.engine.latest(), moment, bounds)?;
+        Ok((decided.read_bytes <= allowance).then_some(decided))
+    }
+
     /// Creates a snapshot of the current state, to be sent to another server.
     ///
     /// # Errors

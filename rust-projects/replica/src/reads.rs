@@ -6,7 +6,8 @@
 //! ```
 //!
 //! A step answers reads until their commands have read [`crate::Settings::apply_bytes`] in total. The next step answers the remaining reads, so that
-//! many reads do not delay heartbeats.
+//! many reads do not delay heartbeats. If such a step was slow, expensive reads then pause for as long as it took, so that all other events
+//! together get at least half of the time.
 //!
 //! A read that arrives while a question is open waits for the next question, because the answer may be older than the read. If an answer is
 //! late, the server asks again, but still uses the late answer.
@@ -17,16 +18,23 @@
 
 use std::cell::Cell;
 use std::sync::Arc;
+use std::time::Duration;
 
 use commands::clock::StoreTime;
 use raft::{Index, Input, ReadState, Refused, Term, Time};
 use wire::Reply;
 
+use crate::backlog;
 use crate::changes::Lead;
 use crate::event::{Answer, Client};
 use crate::machine::MachineError;
 use crate::record::Request;
 use crate::replica::Replica;
+
+/// Duration of a step from which expensive reads pause.
+const SLOW_STEP: Duration = Duration::from_millis(50);
+/// The longest pause. A step can also seem slow because the process was stopped.
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// A client's question that needs a majority to confirm the leader.
 #[derive(Debug)]
@@ -47,6 +55,8 @@ struct Waiting {
     /// The steady time at which the read was first executed. A retry uses the same time, so that it does not have to wait for the removal of keys
     /// that have expired since then.
     executed_ms: Option<u64>,
+    /// True if the read was too expensive to be answered during a pause.
+    is_expensive: bool,
 }
 
 #[derive(Debug)]
@@ -65,6 +75,10 @@ pub(crate) struct Reads {
     ready: Vec<(Index, Waiting)>,
     /// The earliest time at which this server can ask the leader for the commit index again.
     not_before: Time,
+    /// The beginning of the previous step, if its reads have reached the limit. The next step knows how long it took.
+    full_step: Option<Time>,
+    /// The end of the current pause for expensive reads.
+    paused_until: Option<Time>,
 }
 
 impl Reads {
@@ -76,6 +90,8 @@ impl Reads {
             asked: None,
             ready: Vec::new(),
             not_before: Time::ZERO,
+            full_step: None,
+            paused_until: None,
         }
     }
 
@@ -95,12 +111,28 @@ impl Reads {
             None if self.waiting.is_empty() => None,
             None => Some(self.not_before),
         };
-        given_up.into_iter().chain(again).min()
+        let all = [given_up, again, self.full_step, self.paused_until];
+        all.into_iter().flatten().min()
     }
 
     /// Returns whether at least one read can be answered once the entries up to `applied` are applied.
     pub(crate) fn is_ready(&self, applied: Index) -> bool {
-        self.ready.iter().any(|(index, _)| *index <= applied)
+        let mut ready = self.ready.iter();
+        ready.any(|(index, waiting)| *index <= applied && !self.is_paused(waiting))
+    }
+
+    fn is_paused(&self, waiting: &Waiting) -> bool {
+        waiting.is_expensive && self.paused_until.is_some()
+    }
+
+    /// Begins or ends the pause for expensive reads.
+    fn update_pause(&mut self, now: Time) {
+        self.paused_until.take_if(|until| *until <= now);
+        if let Some(began) = self.full_step.take()
+            && now >= began + SLOW_STEP
+        {
+            self.paused_until = Some(now + MAX_PAUSE.min(now - began));
+        }
     }
 
     pub(crate) fn try_again(&mut self, now: Time) {
@@ -130,6 +162,7 @@ impl Replica {
             first_id: self.reads.last_id + 1,
             given_up: self.now.time + self.settings.give_up,
             executed_ms: None,
+            is_expensive: false,
         });
     }
 
@@ -164,6 +197,7 @@ impl Replica {
     pub(crate) fn retry_reads(&mut self) -> Result<(), MachineError> {
         let now = self.now.time;
         self.refuse_to_lead();
+        self.reads.update_pause(now);
         self.reads.asked.take_if(|asked| asked.again <= now);
         let may_ask = self.reads.asked.is_none() && self.reads.not_before <= now;
         if may_ask && !self.reads.waiting.is_empty() {
@@ -205,12 +239,27 @@ impl Replica {
         let max_bytes = self.settings.apply_bytes;
         let read_bytes = Cell::new(0);
         let mut ready = std::mem::take(&mut self.reads.ready);
-        let is_next = |(index, _): &mut _| *index <= applied && read_bytes.get() < max_bytes;
-        for (_, mut waiting) in ready.extract_if(.., is_next) {
+        let (is_paused, mut postponed) = (self.reads.paused_until.is_some(), Vec::new());
+        let is_next = |(index, waiting): &mut (Index, Waiting)| {
+            *index <= applied
+                && read_bytes.get() < max_bytes
+                && !(is_paused && waiting.is_expensive)
+        };
+        for (index, mut waiting) in ready.extract_if(.., is_next) {
             let answer = match waiting.question {
                 Question::Request(ref request) => {
                     let steady_ms = waiting.executed_ms.unwrap_or(now.steady_ms).max(applied_ms);
-                    let decided = self.machine.read(request, StoreTime { steady_ms, ..now })?;
+                    let now = StoreTime { steady_ms, ..now };
+                    let decided = match is_paused {
+                        true => self.machine.read_if_cheap(request, now)?,
+                        false => Some(self.machine.read(request, now)?),
+                    };
+                    let Some(decided) = decided else {
+                        read_bytes.update(|before| before + backlog::allowance(0));
+                        waiting.is_expensive = true;
+                        postponed.push((index, waiting));
+                        continue;
+                    };
                     read_bytes.update(|before| before + decided.read_bytes);
                     if decided.expired_from_ms > applied_ms {
                         waiting.executed_ms = Some(steady_ms);
@@ -230,6 +279,10 @@ impl Replica {
         if !self.reads.ready.is_empty() {
             self.request_expiry();
         }
+        if read_bytes.get() >= max_bytes && !is_paused {
+            self.reads.full_step = Some(self.now.time);
+        }
+        ready.append(&mut postponed);
         ready.append(&mut self.reads.ready);
         self.reads.ready = ready;
         Ok(())

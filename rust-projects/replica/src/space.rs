@@ -30,6 +30,9 @@ const AMPLE_ROOM: u64 = 1 << 30;
 const OVERHEAD_BYTES: usize = 32;
 /// Maximum number of bytes that the engine alone adds to a change.
 const ENGINE_OVERHEAD_BYTES: u64 = 15;
+/// Room in bytes that is set aside for each command whose changes depend on the stored value. A dry run does not see the entries that are not
+/// applied yet, and after them the command may rewrite up to two chunks. That is [`ROOM_DIVISOR`] times this amount.
+const UNCERTAIN_BYTES: usize = 16 << 10;
 /// Time for which the room that another server has reported is valid.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 /// A server is idle if the size of its log has changed by less than [`IDLE_BYTES`] during this time.
@@ -346,11 +349,11 @@ impl Replica {
             .flatten()
             .map(|argument| argument.len() + OVERHEAD_BYTES)
             .sum();
-        let mut extra = 0;
-        if self.is_leader()
-            && self.has_little_room()
-            && request.iter().any(|command| may_write_much(command))
-        {
+        let (mut extra, mut uncertain) = (0, 0);
+        if self.is_leader() && self.has_little_room() {
+            uncertain = UNCERTAIN_BYTES * request.iter().filter(|it| may_write_much(it)).count();
+        }
+        if uncertain > 0 {
             let allowance = backlog::allowance(bytes);
             // Dry runs block this thread, so they have a limit too.
             let is_limited = self.disks.dry_run_work >= self.settings.apply_bytes;
@@ -363,10 +366,12 @@ impl Replica {
                 }
                 self.disks.dry_run_work += work;
             }
-            extra = batch_bytes(&batch).saturating_sub(bytes);
+            // One command may exceed the room, so that EXPIRE still works on a nearly full disk.
+            extra = (uncertain - UNCERTAIN_BYTES).max(batch_bytes(&batch).saturating_sub(bytes));
         }
         self.admit(bytes + extra, |_| purpose_of(request))?;
-        self.disks.extra += extra as u64;
+        self.disks.spent += uncertain.saturating_sub(extra) as u64;
+        self.disks.extra += uncertain.max(extra) as u64;
         Ok(())
     }
 

@@ -177,6 +177,23 @@ fn reads_of_large_values_are_answered_over_several_steps() {
 }
 
 #[test]
+fn expensive_reads_pause_after_a_slow_step() {
+    let mut cluster = Cluster::of(1, 1..=1, |settings| settings.apply_bytes = 1 << 20);
+    cluster.write(1, "SETRANGE gaps 2000000 x");
+    cluster.pass(100);
+    let reads = (1001..).zip(["GET gaps", "GET gaps", "KEYS *", "GET other"].map(request));
+    cluster.step(1, Event::Read(reads.collect()));
+    assert!(applied(&mut cluster, 1001));
+    // That step took a second.
+    cluster.gained.insert(1, std::time::Duration::from_secs(1));
+    cluster.pass(900);
+    let answered = [1002, 1003, 1004].map(|client| applied(&mut cluster, client));
+    assert_eq!(answered, [false, false, true]);
+    cluster.pass(200);
+    assert!(applied(&mut cluster, 1002) && applied(&mut cluster, 1003));
+}
+
+#[test]
 fn reads_with_long_patterns_or_large_gaps_are_answered_in_parts() {
     let mut cluster = Cluster::of(1, 1..=1, |_| {});
     cluster.write(1, "SETRANGE gaps 100000000 x");

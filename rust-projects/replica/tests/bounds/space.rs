@@ -280,6 +280,23 @@ fn disk_space_stays_reserved_until_the_request_is_applied() {
 }
 
 #[test]
+fn commands_that_write_more_after_a_deletion_need_room() {
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    write(&mut cluster, 1, "SETRANGE key 16384 x");
+    measure(&mut cluster, &[1], 1 << 20);
+    // This command changes nothing while the key exists, and otherwise creates 16 KiB.
+    let words = "SETBIT key 131000 0";
+    cluster.step(
+        1,
+        Event::Write(vec![(1000, vec![request(words); 20].concat())]),
+    );
+    assert_eq!(cluster.answer(1000), FULL);
+    let clients = cluster.writes(1, &[words; 20]);
+    let answers = clients.into_iter().map(|client| cluster.answer(client));
+    assert_eq!(answers.filter(|answer| *answer != crate::BUSY).count(), 8);
+}
+
+#[test]
 fn dry_runs_are_limited_between_two_disk_space_checks() {
     let mut cluster = Cluster::of(1, 1..=1, |settings| settings.apply_bytes = 1000);
     write(&mut cluster, 1, "SETRANGE gaps 1000000 x");
