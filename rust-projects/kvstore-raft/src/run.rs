@@ -133,23 +133,27 @@ impl RunError {
 /// The operating system cannot provide the threads or file descriptors.
 pub fn runtime() -> io::Result<Runtime> {
     let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+    runtime_with(processors.saturating_sub(1).max(1))
+}
+
+fn runtime_with(threads: usize) -> io::Result<Runtime> {
     tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(processors.saturating_sub(1).max(1))
+        .worker_threads(threads)
         .enable_all()
         .build()
 }
 
-/// The runtime for the requests of TiKV clients, and for the TLS handshakes of all clients. A few large requests can keep its threads busy for
-/// longer than an election timeout.
-struct TikvRuntime {
+/// A runtime for work that must not delay the messages between nodes, because it can keep threads busy for longer than an election timeout.
+/// One serves TiKV clients and the TLS handshakes of all clients, and another one serves the metrics port.
+struct ClientRuntime {
     handle: Handle,
     owned: Option<Runtime>,
 }
 
-impl TikvRuntime {
-    fn start() -> Result<Self, RunError> {
-        let runtime = runtime()
-            .map_err(|error| RunError::Service(format!("cannot start threads: {error}")))?;
+impl ClientRuntime {
+    fn new(runtime: io::Result<Runtime>) -> Result<Self, RunError> {
+        let runtime =
+            runtime.map_err(|error| RunError::Service(format!("cannot start threads: {error}")))?;
         Ok(Self {
             handle: runtime.handle().clone(),
             owned: Some(runtime),
@@ -157,7 +161,7 @@ impl TikvRuntime {
     }
 }
 
-impl Drop for TikvRuntime {
+impl Drop for ClientRuntime {
     fn drop(&mut self) {
         // An ordinary drop waits for the threads, which is not allowed in async code.
         if let Some(runtime) = self.owned.take() {
@@ -186,7 +190,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         identity.cluster.is_none() && config.peers.is_empty() && config.join.is_none();
     let shared = view(&config, &identity, &authenticator);
     let (inbox, incoming) = NodeHandle::within(config.clients.client_memory_bytes());
-    let tikv = TikvRuntime::start()?;
+    let tikv = ClientRuntime::new(runtime())?;
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();
     services.spawn(watch_certificates(&guard, &inbox));
@@ -202,7 +206,12 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let gate = peer_gate(peer, pages(), &guard, &tikv, max_peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
-        services.spawn(metrics_gate(pages(), &inbox, connections.monitoring).serve(listener));
+        services.spawn(serve_metrics(
+            listener,
+            pages(),
+            &inbox,
+            connections.monitoring,
+        )?);
     }
     tracing::info!(id = config.id, addr = %config.addr, peer_addr = %config.peer_addr, "listening");
     let member = tokio::select! {
@@ -326,7 +335,7 @@ fn peer_gate(
     peer: Service,
     pages: axum::Router,
     guard: &Guard,
-    runtime: &TikvRuntime,
+    runtime: &ClientRuntime,
     max_connections: usize,
     max_memory_bytes: usize,
 ) -> Gate {
@@ -351,9 +360,15 @@ fn peer_gate(
     }
 }
 
-/// Returns the server of `--metrics-addr`.
-fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize) -> Gate {
-    Gate {
+/// Returns a future that serves `--metrics-addr` on a thread of its own, because this port needs no password.
+fn serve_metrics(
+    listener: TcpListener,
+    routes: axum::Router,
+    inbox: &NodeHandle,
+    max_connections: usize,
+) -> Result<impl Future<Output = ()> + use<>, RunError> {
+    let runtime = ClientRuntime::new(runtime_with(1))?;
+    let gate = Gate {
         routes,
         authenticator: Authenticator::default(),
         blocks_tikv: false,
@@ -362,10 +377,14 @@ fn metrics_gate(routes: axum::Router, inbox: &NodeHandle, max_connections: usize
         max_memory_bytes: MONITORING_MEMORY_BYTES,
         // The few connections need no further limit.
         max_buffer_bytes: usize::MAX,
-        client_runtime: Handle::current(),
+        client_runtime: runtime.handle.clone(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
-    }
+    };
+    Ok(async move {
+        let _runtime = runtime;
+        gate.serve(listener).await;
+    })
 }
 
 fn ended_with(joined: io::Result<Result<Stop, NodeError>>, node: NodeId) -> Result<(), RunError> {

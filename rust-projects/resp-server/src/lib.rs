@@ -31,6 +31,7 @@ mod info;
 mod log_limit;
 mod monitor;
 mod open_files;
+pub mod overload;
 mod passwords;
 mod process;
 pub mod prometheus;

@@ -20,14 +20,14 @@ pub(super) fn refusal() -> Reply {
     )
 }
 
-/// Returns true for scripts, and for the commands that work on all keys, all connections or all settings.
+/// Returns true for scripts, for commands with patterns, and for the commands that work on all keys, all connections or all settings.
 pub(super) fn can_be_slow(command: &Command<'_>) -> bool {
     match command.name() {
         "CLIENT" => [b"LIST", b"KILL"]
             .iter()
             .any(|name| command.args[1].eq_ignore_ascii_case(*name)),
         "COMMAND" | "CONFIG" | "DBSIZE" | "FLUSHALL" | "FLUSHDB" | "INFO" | "KEYS"
-        | "RANDOMKEY" | "SCAN" | "SLOWLOG" => true,
+        | "PSUBSCRIBE" | "PUNSUBSCRIBE" | "RANDOMKEY" | "SCAN" | "SLOWLOG" => true,
         _ => command.flow() == CommandKind::Script,
     }
 }

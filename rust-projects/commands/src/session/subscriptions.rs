@@ -20,15 +20,26 @@ const MAX_NAME_BYTES: usize = 128;
 pub(super) struct Subscription {
     is_pattern: bool,
     name: Bytes,
+    /// The channels that `name` matches.
+    channels: Vec<&'static str>,
 }
 
 pub(super) type Subscriptions = BTreeSet<Subscription>;
 
 impl Subscription {
-    fn matches(&self, channel: &str) -> bool {
-        match self.is_pattern {
-            true => Pattern::new(&self.name, Case::Sensitive).matches(channel.as_bytes()),
-            false => self.name == channel,
+    fn new(name: &[u8], is_pattern: bool) -> Self {
+        let mut channels = vec![NEW_MASTER, NEW_REPLICA];
+        if is_pattern {
+            let mut pattern = Pattern::for_texts(name, Case::Sensitive, NEW_MASTER.len());
+            channels.retain(|channel| pattern.matches(channel.as_bytes()));
+        } else {
+            channels.retain(|channel| channel.as_bytes() == name);
+        }
+        Self {
+            is_pattern,
+            // Copy the name, because it may keep a large read buffer alive.
+            name: Bytes::copy_from_slice(name),
+            channels,
         }
     }
 
@@ -57,7 +68,10 @@ impl Session {
             (NEW_MASTER, format!("{name} {old} {new}")),
             (NEW_REPLICA, format!("slave {replica} {old} @ {name} {new}")),
         ] {
-            let matching = self.subscriptions.iter().filter(|it| it.matches(channel));
+            let matching = self
+                .subscriptions
+                .iter()
+                .filter(|it| it.channels.contains(&channel));
             messages.extend(matching.map(|it| it.message(channel, &text)));
         }
         Reply::Several(messages)
@@ -74,17 +88,10 @@ impl Session {
                 "ERR a connection can have at most {MAX_NAMES} subscriptions, with names of at most {MAX_NAME_BYTES} bytes"
             ));
         }
-        // Copy the names, because they may keep a large read buffer alive.
-        let names = names.iter().map(|name| Bytes::copy_from_slice(name));
-        let mut chosen: Vec<_> = names
-            .map(|name| Subscription { is_pattern, name })
-            .collect();
+        let subscription = |name: &Bytes| Subscription::new(name, is_pattern);
+        let mut chosen: Vec<_> = names.iter().map(subscription).collect();
         // Libraries also name other channels of Sentinel in the same request. So refuse only a request that can never receive a message.
-        if adds
-            && !chosen
-                .iter()
-                .any(|it| it.matches(NEW_MASTER) || it.matches(NEW_REPLICA))
-        {
+        if adds && chosen.iter().all(|it| it.channels.is_empty()) {
             return Reply::error(format!(
                 "ERR publish/subscribe is not supported, except for the Sentinel channels {NEW_MASTER} and {NEW_REPLICA}"
             ));

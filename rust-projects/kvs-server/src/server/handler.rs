@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use commands::Session;
+use resp_server::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
 use wire::{Reply, Request};
 
 use super::Shared;
 use super::decider::AfterReply;
-use super::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
 
 /// Maximum number of requests in a burst, which is executed under one lock.
 const BURST_REQUESTS: usize = 1024;

@@ -13,7 +13,6 @@ mod handler;
 mod host;
 mod http;
 mod open;
-mod overload;
 mod pending;
 #[cfg(test)]
 mod tests;
@@ -90,7 +89,7 @@ pub enum ServerError {
 /// State shared by all connections.
 struct Shared {
     decider: Executor,
-    queue: overload::Queue,
+    queue: resp_server::overload::Queue,
     committer: Arc<Committer>,
     host: ServerHost,
 }
@@ -251,7 +250,7 @@ fn share(
     let expired_keys = Arc::clone(&decider.expired_keys);
     Ok(Arc::new(Shared {
         decider,
-        queue: overload::Queue::new(),
+        queue: resp_server::overload::Queue::default(),
         committer: Arc::clone(committer),
         host: ServerHost {
             backups: backup::Backups::new(opened.checkpoint, &config.data_dir),

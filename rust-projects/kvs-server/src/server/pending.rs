@@ -115,7 +115,7 @@ pub(crate) struct View<'a> {
     pub(crate) engine: &'a dyn Durability,
     /// True after a failed commit: changes that were not acknowledged must not be returned.
     pub(crate) has_failed: bool,
-    /// True if the request has waited for too long (see `overload`).
+    /// True if the request has waited for too long (see [`resp_server::overload`]).
     pub(crate) is_late: bool,
     pub(crate) pending: &'a RefCell<Pending>,
     pub(crate) host: &'a dyn ServerInfo,

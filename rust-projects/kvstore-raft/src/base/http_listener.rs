@@ -1,7 +1,7 @@
 //! The server of the peer port and the metrics port. It decides which connections and requests reach the services.
 //!
 //! A connection that has proved that it knows the token may send any request. All other requests are checked before their body is read
-//! ([`Gate::refusal`]), and their memory is limited. On the peer port they run on a separate runtime, so that they cannot delay the
+//! ([`Gate::refusal`]), and their memory is limited. They run on a separate runtime, so that they cannot delay the
 //! messages between nodes.
 
 use std::convert::Infallible;

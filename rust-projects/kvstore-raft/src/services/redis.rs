@@ -17,6 +17,7 @@ use commands::{
 };
 use raft::Refused;
 use replica::{Answer, Request};
+use resp_server::overload::{MAX_WAIT, Queue, SLOW_BURST};
 use resp_server::{
     Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests, Turns,
     coarse_time,
@@ -40,6 +41,8 @@ const MAX_PLANNED_BYTES: usize = 4 << 20;
 const MAX_UNSENT_BYTES: usize = 1 << 20;
 /// Time after which the replies are sent before more requests are executed.
 const MAX_UNSENT_TIME: Duration = Duration::from_millis(50);
+/// Maximum number of late requests that are planned together. Thousands of connections may wait behind them.
+const MAX_LATE_REQUESTS: usize = 64;
 /// Number of steps for which an idle connection keeps memory.
 const IDLE_STEPS: usize = 16;
 /// Maximum size of a request in bytes.
@@ -79,8 +82,11 @@ pub(crate) async fn serve(
     let stats = Arc::clone(&inbox.metrics().clients);
     let clients = Arc::new(Clients::new(config, stats));
     let all = Arc::clone(&clients);
-    let handler =
-        |client| ClientHandler::new(client, shared.clone(), inbox.clone(), Arc::clone(&all));
+    let queue = Arc::new(Queue::default());
+    let handler = |client| {
+        let (all, queue) = (Arc::clone(&all), Arc::clone(&queue));
+        ClientHandler::new(client, shared.clone(), inbox.clone(), all, queue)
+    };
     match guard.client_tls {
         None => {
             let plain = |socket, _: &_| ready(Ok(socket));
@@ -105,6 +111,7 @@ struct ClientHandler {
     host: NodeHost,
     shared: Shared,
     inbox: NodeHandle,
+    queue: Arc<Queue>,
     /// Each step with the protocol for its replies; `None` if the client wants no replies.
     steps: VecDeque<(Option<Protocol>, Step)>,
     /// A request that is planned after `steps`, because its reply must show their effects.
@@ -211,7 +218,13 @@ impl Handler for ClientHandler {
 }
 
 impl ClientHandler {
-    fn new(client: Arc<Client>, shared: Shared, inbox: NodeHandle, clients: Arc<Clients>) -> Self {
+    fn new(
+        client: Arc<Client>,
+        shared: Shared,
+        inbox: NodeHandle,
+        clients: Arc<Clients>,
+        queue: Arc<Queue>,
+    ) -> Self {
         let failover = Failover::new(shared.clone(), client.local.ip());
         Self {
             session: Session::new(client.id()),
@@ -221,9 +234,11 @@ impl ClientHandler {
                 status: None,
                 failover,
                 version: Version::V0_1,
+                is_late: false,
             },
             shared,
             inbox,
+            queue,
             steps: VecDeque::new(),
             postponed: None,
             database: Database::default(),
@@ -246,10 +261,16 @@ impl ClientHandler {
 
     /// Turns requests into steps until no requests are left, or until their total size reaches [`MAX_PLANNED_BYTES`]. Returns what to do
     /// with the connection afterwards.
+    ///
+    /// Commands such as CLIENT LIST run on this thread, which also carries heartbeats. So planning ends at each tick of the clock, and the
+    /// connections then take turns: see [`resp_server::overload`].
     async fn plan(&mut self, requests: &mut Requests) -> Next {
-        let (mut bytes, began) = (0, coarse_time());
+        let queue = Arc::clone(&self.queue);
+        let (mut bytes, mut count, mut began, mut turn) = (0, 0, Duration::ZERO, None);
         while let Some(request) = self.postponed.take().or_else(|| requests.take_detached()) {
-            if !self.steps.is_empty() && shows_earlier_commands(&request.args) {
+            // A connection must not wait for the node's thread while it has the turn.
+            let must_wait = turn.is_some() && needs_node(&request.args);
+            if must_wait || (count > 0 && shows_earlier_commands(&request.args)) {
                 self.postponed = Some(request);
                 return Next::Again;
             }
@@ -259,51 +280,67 @@ impl ClientHandler {
                 self.steps.push_back(last);
                 return Next::Close;
             }
+            if count == 0 {
+                let arrived = coarse_time();
+                if queue.is_used(arrived) {
+                    turn = queue.wait().await;
+                }
+                began = coarse_time();
+                self.host.is_late = began - arrived > MAX_WAIT;
+            }
+            count += 1;
             bytes += size(&request.args);
-            let admitted = self
-                .session
-                .admit(&request.args, &self.host, MAX_TRANSACTION_BYTES);
-            self.client.record_command(&self.session, &request.args);
-            let step = match admitted {
-                Admitted::Reply(reply) => Some(Step::Reply(reply)),
-                Admitted::Unwatch(reply) => Some(Step::Unwatch(reply)),
-                Admitted::Close(reply) => {
-                    let last = (self.session.reply_protocol(), Step::Reply(reply));
-                    self.steps.push_back(last);
-                    return Next::Close;
-                }
-                Admitted::Execute(command) if command.name() == "WATCH" => {
-                    Some(Step::Watch(request.args))
-                }
-                Admitted::Execute(command) if command.flow() == CommandKind::Script => {
-                    Some(Step::Script(request.args))
-                }
-                Admitted::Execute(command) => {
-                    let writes = command.is_write();
-                    self.add(request.args, writes);
-                    None
-                }
-                Admitted::Exec(commands) => {
-                    let is_write = |args: &Vec<Bytes>| {
-                        Command::parse(args).is_ok_and(|command| command.is_write())
-                    };
-                    let kind = self.kind(commands.iter().any(is_write));
-                    Some(Step::Transaction(commands, kind))
-                }
-            };
+            let (step, is_last) = self.admit(request.args);
             if self.session.is_authenticated() {
                 requests.lift_restrictions();
             }
             let protocol = self.session.reply_protocol();
             bytes += step.as_ref().map_or(0, Step::memory_bytes);
-            // Commands such as CLIENT LIST run on this thread, which also carries heartbeats. So let other tasks run after each tick of the clock.
-            let must_yield = matches!(step, Some(Step::Reply(_))) && coarse_time() != began;
+            let is_slow = matches!(step, Some(Step::Reply(_))) && coarse_time() != began;
             self.steps.extend(step.map(|step| (protocol, step)));
-            if bytes >= MAX_PLANNED_BYTES || must_yield || self.may_change_database() {
+            if is_last {
+                return Next::Close;
+            }
+            if is_slow {
+                let duration = (coarse_time() - began).max(SLOW_BURST);
+                queue.admit_others(turn, duration).await;
+                return Next::Again;
+            }
+            let is_full =
+                bytes >= MAX_PLANNED_BYTES || (self.host.is_late && count >= MAX_LATE_REQUESTS);
+            if is_full || self.may_change_database() {
                 return Next::Again;
             }
         }
         Next::Read
+    }
+
+    /// Returns the step for a request, or `None` if the request was added to a group. Also returns whether the connection closes after it.
+    fn admit(&mut self, args: Vec<Bytes>) -> (Option<Step>, bool) {
+        let admitted = self.session.admit(&args, &self.host, MAX_TRANSACTION_BYTES);
+        self.client.record_command(&self.session, &args);
+        let step = match admitted {
+            Admitted::Reply(reply) => Step::Reply(reply),
+            Admitted::Unwatch(reply) => Step::Unwatch(reply),
+            Admitted::Close(reply) => return (Some(Step::Reply(reply)), true),
+            Admitted::Execute(command) if command.name() == "WATCH" => Step::Watch(args),
+            Admitted::Execute(command) if command.flow() == CommandKind::Script => {
+                Step::Script(args)
+            }
+            Admitted::Execute(command) => {
+                let writes = command.is_write();
+                self.add(args, writes);
+                return (None, false);
+            }
+            Admitted::Exec(commands) => {
+                let is_write = |args: &Vec<Bytes>| {
+                    Command::parse(args).is_ok_and(|command| command.is_write())
+                };
+                let kind = self.kind(commands.iter().any(is_write));
+                Step::Transaction(commands, kind)
+            }
+        };
+        (Some(step), false)
     }
 
     /// Gets the facts that the session needs for a request from the node's thread. Returns an error reply if a SELECT cannot be answered.
@@ -534,6 +571,14 @@ fn shows_earlier_commands(args: &[Bytes]) -> bool {
     matches!(args, [name, ..] if name.eq_ignore_ascii_case(b"INFO") || name.eq_ignore_ascii_case(b"SLOWLOG"))
 }
 
+/// Returns true for the commands for which [`ClientHandler::prepare`] may wait for the node's thread.
+fn needs_node(args: &[Bytes]) -> bool {
+    args.first().is_some_and(|name| {
+        let is = |command: &[u8]| name.eq_ignore_ascii_case(command);
+        is(b"INFO") || is(b"SELECT") || Failover::is_needed_for(name)
+    })
+}
+
 fn select(database: u8) -> Vec<Bytes> {
     vec!["SELECT".into(), database.to_string().into()]
 }
@@ -582,6 +627,8 @@ struct NodeHost {
     status: Option<(Status, DataStatus)>,
     /// The cluster version at the client's last SELECT command.
     version: Version,
+    /// True if the requests that are being planned have waited too long for other connections.
+    is_late: bool,
 }
 
 impl ServerInfo for NodeHost {
@@ -637,6 +684,10 @@ impl ServerInfo for NodeHost {
 
     fn cluster_version(&self) -> Version {
         self.version
+    }
+
+    fn is_overloaded(&self) -> bool {
+        self.is_late
     }
 
     fn is_replicated(&self) -> bool {
@@ -741,6 +792,42 @@ mod tests {
         };
         asker.tell(Answer::Replies(vec![Reply::OK]));
         assert!(matches!(next(), Some(NodeRequest::Status(_))));
+    }
+
+    /// The test's runtime has one thread, so no connection runs while the clients send their requests.
+    #[tokio::test]
+    async fn connections_with_long_pipelines_take_turns_with_other_tasks() {
+        let (inbox, _incoming) = NodeHandle::new();
+        let addr = start(inbox, None).await;
+        let mut clients = Vec::new();
+        for _ in 0..10 {
+            let mut client = TcpStream::connect(addr).await.unwrap();
+            client.write_all(b"CLIENT SETNAME a\n").await.unwrap();
+            client.read_exact(&mut [0; 5]).await.unwrap();
+            clients.push(client);
+        }
+        let pipeline = "COMMAND DOCS\n".repeat(200);
+        for client in &clients {
+            assert_eq!(
+                client.try_write(pipeline.as_bytes()).unwrap(),
+                pipeline.len()
+            );
+        }
+        let answered = || {
+            clients
+                .iter()
+                .filter(|it| it.try_read(&mut [0]).is_ok())
+                .count()
+        };
+        let mut first = 0;
+        while first == 0 {
+            tokio::task::yield_now().await;
+            first = answered();
+        }
+        assert!(
+            first < clients.len() / 2,
+            "{first} connections ran in one round"
+        );
     }
 
     #[tokio::test]

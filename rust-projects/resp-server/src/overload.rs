@@ -3,49 +3,54 @@
 //! A request that has waited for more than [`MAX_WAIT`] is *late*. The server executes a late request only if it is cheap, and otherwise replies
 //! BUSY. This also applies to closed connections, because the server cannot know whether their requests are still wanted.
 //!
+//! A *burst* is the work that a connection does without letting other tasks run.
 //! A request that waits in the kernel or in the scheduler has no known arrival time. So after a slow burst, the server lets all connections read
 //! their requests and enter a [`Queue`] before it executes the next burst.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use resp_server::coarse_time;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
+use crate::coarse_time;
+
 /// Waiting time after which a request is late.
-pub(super) const MAX_WAIT: Duration = Duration::from_secs(5);
+pub const MAX_WAIT: Duration = Duration::from_secs(5);
 /// Duration from which a burst is slow.
-pub(super) const SLOW_BURST: Duration = Duration::from_millis(2);
+pub const SLOW_BURST: Duration = Duration::from_millis(2);
 /// Time after which a burst of late requests ends. Thousands of connections may wait behind it.
-pub(super) const LATE_BURST_TIME: Duration = Duration::from_micros(500);
+pub const LATE_BURST_TIME: Duration = Duration::from_micros(500);
 
 /// The connections that wait to execute a burst. Connections use the queue only shortly after a slow burst.
-pub(super) struct Queue {
+#[derive(Debug)]
+pub struct Queue {
     turn: Semaphore,
     /// The [`coarse_time`] until which connections must enter the queue, in microseconds.
     used_until_us: AtomicU64,
 }
 
-impl Queue {
-    pub(super) fn new() -> Self {
+impl Default for Queue {
+    fn default() -> Self {
         Self {
             turn: Semaphore::new(1),
             used_until_us: AtomicU64::new(0),
         }
     }
+}
 
+impl Queue {
     /// Returns true if a request that arrives at the [`coarse_time`] `now` must call [`Queue::wait`].
-    pub(super) fn is_used(&self, now: Duration) -> bool {
+    pub fn is_used(&self, now: Duration) -> bool {
         (now.as_micros() as u64) < self.used_until_us.load(Ordering::Relaxed)
     }
 
     /// Waits for the turn of this connection.
-    pub(super) async fn wait(&self) -> Option<SemaphorePermit<'_>> {
+    pub async fn wait(&self) -> Option<SemaphorePermit<'_>> {
         self.turn.acquire().await.ok()
     }
 
     /// Lets the other connections enter the queue after a slow burst that took `duration`. `turn` is the result of [`Queue::wait`], if any.
-    pub(super) async fn admit_others(&self, turn: Option<SemaphorePermit<'_>>, duration: Duration) {
+    pub async fn admit_others(&self, turn: Option<SemaphorePermit<'_>>, duration: Duration) {
         let until_us = (coarse_time() + duration).as_micros() as u64;
         self.used_until_us.fetch_max(until_us, Ordering::Relaxed);
         let _turn = turn.or_else(|| self.turn.try_acquire().ok());
