@@ -33,8 +33,8 @@ use proto::tikv::errorpb;
 use raft::{Refused, Term};
 use replica::{Answer, Changes, Epoch, Lead, StateEngine};
 use storage::{Batch, Limits, Op, Reader};
-use tokio::sync::{OwnedRwLockReadGuard, RwLock, Semaphore, oneshot};
-use tokio::time::{Instant, sleep, timeout_at};
+use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::api::KnownApi;
 use super::forward::LeaderChannel;
@@ -553,7 +553,17 @@ impl Store {
 
     /// Waits until all changes that have already taken their snapshot are applied or have failed.
     pub(super) async fn wait_for_changes(&self) {
-        drop(self.deleting.write().await);
+        drop(self.exclude_changes().await);
+    }
+
+    /// Waits until no change is in progress, and keeps new ones out. New changes wait behind this call, so it lets them pass after each
+    /// [`PATIENCE`]. Otherwise slow changes that alternate with deletions would run one by one, and delay all others for minutes.
+    async fn exclude_changes(&self) -> OwnedRwLockWriteGuard<()> {
+        loop {
+            if let Ok(alone) = timeout(PATIENCE, Arc::clone(&self.deleting).write_owned()).await {
+                return alone;
+            }
+        }
     }
 
     /// Applies changes that delete ranges, at a time when no other change has taken its snapshot but not reached the log yet. Otherwise a
@@ -567,7 +577,7 @@ impl Store {
         changes: Batch,
     ) -> Result<(), Failure> {
         let (store, term) = (Arc::clone(self), self.lead().await?.term);
-        let alone = Arc::clone(&self.deleting).write_owned().await;
+        let alone = self.exclude_changes().await;
         detached(async move {
             let _alone = alone;
             match epoch {

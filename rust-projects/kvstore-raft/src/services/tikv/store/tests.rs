@@ -308,6 +308,23 @@ async fn deletion_of_a_range_waits_for_changes_in_progress() {
 }
 
 #[tokio::test]
+async fn changes_pass_a_deletion_that_waits_for_a_slow_change() {
+    let world = World::new();
+    let _slow = world.store.deleting.read().await;
+    let store = Arc::clone(&world.store);
+    let ranges = percolator::destroy(&KeyRange::all());
+    tokio::spawn(async move { store.delete_ranges(None, ranges).await });
+    while world.store.deleting.try_read().is_ok() {
+        tokio::task::yield_now().await;
+    }
+    let write = world.prewrite(world.timestamp().await);
+    timeout(test_support::DEADLINE, write)
+        .await
+        .unwrap()
+        .unwrap();
+}
+
+#[tokio::test]
 async fn repeated_prewrite_keeps_the_two_phase_commit_mode() {
     let world = World::new();
     let start = world.timestamp().await;
