@@ -9,7 +9,7 @@
 //!
 //! ```text
 //! password/user/USER                 commitment (32), memory, passes, lanes (4 each), salt
-//! password/earlier/USER COMMITMENT   a replaced record of password/user
+//! password/earlier/USER COMMITMENT   a record that stays when password/user is replaced
 //! password/name/USER                 a claim of the name      USER is user_word, 32 bytes
 //! password/login/USER NONCE          a claim of the nonce     NONCE 8 bytes
 //! ```
@@ -101,8 +101,13 @@ impl<E: Engine> Registry<E> {
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// [`LoginError::Taken`] if the user has a registration with the same commitment and another salt or cost: an attacker can copy a
+    /// commitment from a transaction. [`LoginError::Store`] if the store fails.
     pub fn replace(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
+        let existing = self.registration(user, registration.commitment)?;
+        if existing.is_some_and(|existing| existing != *registration) {
+            return Err(LoginError::Taken);
+        }
         let user = user_word(&self.service, user);
         let earlier = self
             .engine
@@ -112,6 +117,11 @@ impl<E: Engine> Registry<E> {
         if let Some(earlier) = earlier.as_deref().and_then(from_bytes) {
             batch.put(earlier_key(&user, earlier.commitment), to_bytes(&earlier));
         }
+        // Another server may replace the user's record without having read it.
+        batch.put(
+            earlier_key(&user, registration.commitment),
+            to_bytes(registration),
+        );
         batch.put(user_key(&user), to_bytes(registration));
         Ok(self.engine.write(&batch).map_err(StoreError::from)?)
     }

@@ -204,6 +204,28 @@ fn client_answers_only_the_challenge_that_it_asked_for() {
 }
 
 #[test]
+fn salt_survives_a_copied_commitment_and_a_simultaneous_registration() {
+    let random = &mut StdRng::seed_from_u64(3);
+    let engine = LimitedEngine::new(usize::MAX);
+    let server = || Registry::new(engine.clone(), "mail");
+    let [first, second] = [(); 2]
+        .map(|()| Secrets::register("mail", "ann", b"pw", None, Cost::MINIMUM, random).unwrap());
+    let (mut other, copy) = (server(), first.clone());
+    engine.before_next_write(move || other.replace("ann", &copy).unwrap());
+    server().replace("ann", &second).unwrap();
+    for registration in [first, second] {
+        let mut forged = registration.clone();
+        forged.salt[0] ^= 1;
+        assert!(matches!(
+            server().replace("ann", &forged),
+            Err(LoginError::Taken)
+        ));
+        let found = server().registration("ann", registration.commitment);
+        assert_eq!(found.unwrap(), Some(registration));
+    }
+}
+
+#[test]
 fn client_proves_nothing_if_the_key_file_is_missing() {
     let random = &mut StdRng::seed_from_u64(2);
     let mut registry = Registry::new(MemoryEngine::new(), "mail");
