@@ -49,6 +49,8 @@ pub enum SearchEnd {
     Found,
     /// The search tried all its candidates. Other second answers can still exist.
     NoneFound,
+    /// The search tried all its candidates for the author's hints, but not for those that Noir itself adds.
+    NoneInOwnHints,
     /// The search reached its limit of work, or the program asks an oracle.
     Stopped,
 }
@@ -71,8 +73,11 @@ pub(crate) fn search(noir: &NoirProgram, honest: &Execution) -> Result<SecondAns
     };
     search.inputs.sort_unstable();
     for place in places {
-        if let Some(answer) = search.forge(place)? {
-            return Ok(answer);
+        match search.forge(place) {
+            Ok(None) => {}
+            Ok(Some(answer)) => return Ok(answer),
+            Err(_) if noir.hint(place).built_in => return Err(SearchEnd::NoneInOwnHints),
+            Err(end) => return Err(end),
         }
     }
     Err(SearchEnd::NoneFound)

@@ -72,7 +72,9 @@ pub(super) fn warn(program: &NoirProgram) {
         }
         Verdict::Underconstrained => "a prover can choose what this program returns",
     };
-    eprintln!("WARNING: {problem}. For details, run `zk-prove noir audit` with --input.");
+    eprintln!(
+        "WARNING: {problem}. `zk-prove noir audit` with --input shows whether you must review anything."
+    );
 }
 
 fn audit(program: &NoirProgram, execution: Option<&Execution>) -> Audit {
@@ -228,7 +230,7 @@ impl fmt::Display for Report<'_> {
             locations.dedup();
             writeln!(
                 out,
-                "  undecided hints that Noir itself adds and checks: {}",
+                "  undecided hints that Noir itself adds and checks, so you need not review them: {}",
                 list(&locations)
             )?;
         }
@@ -248,9 +250,13 @@ impl fmt::Display for Report<'_> {
                 out,
                 "The search near the given inputs found no forged proof."
             ),
+            SearchEnd::NoneInOwnHints => writeln!(
+                out,
+                "The search found no forged proof. It tried all of your own hints, but only some of those that Noir adds."
+            ),
             SearchEnd::Stopped => writeln!(
                 out,
-                "The search for a forged proof is incomplete: the program is too large, or asks an oracle."
+                "The search for a forged proof stopped at its limit of a few seconds, or at an oracle. Review your own hints yourself."
             ),
             SearchEnd::Found => Ok(()),
         }
