@@ -29,7 +29,9 @@ impl LeaderChannel {
             return Some(channel.clone());
         }
         let endpoint = view.authenticator.credentials.endpoint(address).ok()?;
-        let channel = endpoint.concurrency_limit(MAX_FORWARDED).connect_lazy();
+        // A request in the channel's buffer stays there after its client has cancelled it, and no longer counts towards the memory budget.
+        let endpoint = endpoint.buffer_size(1).concurrency_limit(MAX_FORWARDED);
+        let channel = endpoint.connect_lazy();
         *last = Some((term, address.clone(), channel.clone()));
         Some(channel)
     }
