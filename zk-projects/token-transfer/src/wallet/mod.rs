@@ -89,9 +89,9 @@ pub enum WalletError {
         /// The values of the wallet's notes.
         values: Vec<u128>,
     },
-    /// The notes of the transfer in [`TransferRequest::replaces`] are spent.
+    /// A note of the transfer in [`TransferRequest::replaces`] is spent.
     #[error(
-        "the notes of the earlier transfer are spent: it or another attempt of this payment may have taken effect. Compare the event that spent them with all attempts before you pay again"
+        "a note of the earlier transfer is spent: it or another attempt of this payment may have taken effect. Compare the event that spent the note with all attempts before you pay again"
     )]
     ReplacedIsSpent,
     /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.

@@ -119,12 +119,14 @@ impl<E: Engine> Wallet<E> {
                     own.position,
                 ))
             });
+            let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
+            let known = usize::from(is_known(earlier[0])?) + usize::from(is_known(earlier[1])?);
+            // If only one note is spent, an earlier replacement may have paid with it.
+            if known > notes.len() {
+                return Err(WalletError::ReplacedIsSpent);
+            }
             if notes.is_empty() {
-                let is_known = |nullifier| self.engine.contains(&nullifier_key(nullifier));
-                return Err(match is_known(earlier[0])? || is_known(earlier[1])? {
-                    true => WalletError::ReplacedIsSpent,
-                    false => WalletError::ReplacedIsUnknown,
-                });
+                return Err(WalletError::ReplacedIsUnknown);
             }
         }
         Ok(notes)

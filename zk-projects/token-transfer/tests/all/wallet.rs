@@ -187,6 +187,21 @@ fn notes_can_be_spent_after_a_fork_changed_the_chain_id() {
 }
 
 #[test]
+fn payment_is_not_replaced_if_one_of_its_two_notes_is_spent() {
+    let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(11), wallet(1), wallet(2));
+    for _ in 0..2 {
+        execute(&mut ann, &mut ben, &deposit(100), random);
+    }
+    let to = ben.keys().address();
+    let withheld = ann.prepare(&payment(to, 200), random).unwrap();
+    let mut pay = payment(to, 100);
+    execute(&mut ann, &mut ben, &pay, random);
+    pay.replaces = Some(withheld.event.nullifiers);
+    let outcome = ann.prepare(&pay, random);
+    assert!(matches!(outcome, Err(WalletError::ReplacedIsSpent)));
+}
+
+#[test]
 fn repeated_payment_spends_the_notes_of_the_first_attempt() {
     let (random, mut ann, mut ben) = (&mut StdRng::seed_from_u64(10), wallet(1), wallet(2));
     execute(&mut ann, &mut ben, &deposit(1000), random);
