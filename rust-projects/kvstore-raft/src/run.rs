@@ -206,12 +206,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let gate = peer_gate(peer, pages(), &guard, &tikv, max_peers, peer_memory);
     services.spawn(gate.serve(peer_listener));
     if let Some(listener) = metrics_listener {
-        services.spawn(serve_metrics(
-            listener,
-            pages(),
-            &inbox,
-            connections.monitoring,
-        )?);
+        let max = connections.monitoring;
+        services.spawn(serve_metrics(listener, pages(), &inbox, max)?);
     }
     tracing::info!(id = config.id, addr = %config.addr, peer_addr = %config.peer_addr, "listening");
     let member = tokio::select! {

@@ -17,7 +17,7 @@ use alloy_primitives::{Address, U256, address};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, Circuit, KeyDirectory};
+use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::R1csCircuit;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
@@ -237,7 +237,14 @@ impl Devnet {
             files::rename(&unfinished, &path)?;
             setup = began.elapsed();
         }
-        let mut loaded = LoadedProver::load(&keys, circuit, &self.checked_keys)?;
+        let is_deployed = self.chain.named(&verifier_name::<S>()).is_some();
+        let mut loaded = match LoadedProver::load(&keys, circuit, &self.checked_keys) {
+            // This error would advise a new key, with which no deposit can be withdrawn.
+            Err(KeyDirectoryError::Differs { .. }) if is_deployed => {
+                return Err(self.wrong_key::<S>());
+            }
+            loaded => loaded?,
+        };
         loaded.setup = setup;
         Ok(loaded)
     }
@@ -263,7 +270,7 @@ impl Devnet {
 
     fn wrong_key<S: R1csCircuit>(&self) -> Error {
         Error::file(&self.keys_path::<S>())(
-            "the key of the deployed verifier is missing or was replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
+            "the key of the deployed verifier is missing, damaged or replaced, so nothing was sent: restore the key, or start again in a new directory with --dir",
         )
     }
 

@@ -65,14 +65,16 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
 ///
 /// # Errors
 ///
-/// If the file exists, cannot be written, has the name of a temporary file or a name like a secret, or another user could replace it.
+/// If the file exists, cannot be written, has a reserved name or a name like a secret, or another user could replace it.
 pub fn write_secret(path: &Path, text: &str) -> Result<()> {
-    let is_temporary = |name: &OsStr| {
-        name == "chain.json.new" || Path::new(name).extension() == Some("unfinished".as_ref())
+    let is_reserved = |name: &OsStr| {
+        name == "chain.json.new"
+            || name == "world-id"
+            || Path::new(name).extension() == Some("unfinished".as_ref())
     };
-    if path.iter().any(is_temporary) {
+    if path.iter().any(is_reserved) {
         return Err(Error::file(path)(
-            "zk-prove uses this name for a temporary file, which it deletes: choose another name",
+            "zk-prove uses this name for a file of its own: choose another name",
         ));
     }
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
@@ -89,15 +91,21 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 ///
 /// # Errors
 ///
-/// If another user owns the directory, may write to it, or could redirect its path.
+/// If another user owns the directory, may write to it, or could redirect its path, or if the file system ignores modes.
 pub fn create_private_directory(path: &Path) -> Result<()> {
     create_own_directory(path)?;
-    let mode = || Ok(path.metadata()?.mode());
-    let close = |mode: u32| match mode & 0o077 {
+    let mode = || Ok::<_, Error>(path.metadata().map_err(Error::file(path))?.mode());
+    if mode()? & 0o077 != 0 {
+        let closed = Permissions::from_mode(mode()? & !0o077);
+        fs::set_permissions(path, closed).map_err(Error::file(path))?;
+    }
+    // FAT and some shared folders accept a new mode, and ignore it.
+    match mode()? & 0o077 {
         0 => Ok(()),
-        _ => fs::set_permissions(path, Permissions::from_mode(mode & !0o077)),
-    };
-    mode().and_then(close).map_err(Error::file(path))
+        _ => Err(Error::file(path)(
+            "this file system cannot hide a directory from other users: choose another place",
+        )),
+    }
 }
 
 /// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use program::{CheckedKeyCache, Circuit, KeyDirectory};
+use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::{R1csCircuit, witness};
 use proof::key::Origin;
 use proof::prove::Prover;
@@ -43,7 +43,7 @@ impl<S: R1csCircuit> LoadedProver<S> {
         folder: &KeyDirectory,
         circuit: Circuit,
         remembered: &CheckedKeyCache,
-    ) -> Result<Self> {
+    ) -> std::result::Result<Self, KeyDirectoryError> {
         let (prover, manifest) = folder.load_prover(Some(&circuit), remembered)?;
         Ok(Self {
             r1cs: circuit.r1cs,

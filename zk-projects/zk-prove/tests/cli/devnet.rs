@@ -98,6 +98,8 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
         assert!(said.contains(expected), "{said}");
         assert!(!at.join("second").exists());
     };
+    fs::write(keys.join("mixer.zkey"), "damaged").unwrap();
+    refused("restore the key");
     fs::remove_dir_all(&keys).unwrap();
     refused("restore the key");
     done(at, "setup mixer --out zk-devnet/keys/mixer");
