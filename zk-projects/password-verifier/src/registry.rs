@@ -93,7 +93,8 @@ impl<E: Engine> Registry<E> {
         if exists || !claim(&self.engine, &name).map_err(StoreError::from)? {
             return Err(LoginError::Taken);
         }
-        self.replace(user, registration)
+        let stored = self.engine.put(&user_key(&word), &to_bytes(registration));
+        Ok(stored.map_err(StoreError::from)?)
     }
 
     /// Stores the registration of a user, and replaces an earlier one. Use this function if a contract decides whether the name is free.
