@@ -2,7 +2,8 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
-#[path = "../../kvstore-raft/tests/support/certificates.rs"]
+#[path = "../../kvstore-raft/tests/all/support/certificates.rs"]
+#[allow(dead_code, reason = "these tests use only a part")]
 mod certificates;
 mod support;
 

@@ -1,5 +1,5 @@
 //! Checks the decoders of segments and hint files with arbitrary bytes. Used by the fuzz targets and by
-//! `tests/hostile_bytes.rs`.
+//! `tests/all/hostile_bytes.rs`.
 
 use storage::kvs::decode_hint_for_fuzzing;
 use storage::kvs::format::{FRAME_LEN, Frame, FrameKind, HEADER_LEN, Header, SegmentKind};

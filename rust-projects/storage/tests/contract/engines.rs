@@ -6,7 +6,7 @@ use std::path::Path;
 use storage::kvs::{LogEngine, Options};
 use storage::{EngineKind, FjallEngine, MemoryEngine, Result, SledEngine, SyncPolicy};
 
-use crate::Subject;
+use crate::subject::Subject;
 
 /// The [`MemoryEngine`] under test.
 pub(crate) struct Memory;

@@ -1,0 +1,169 @@
+//! Tests of transactions whose client has crashed, or that have lost a message. Other transactions must be able to continue.
+
+use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
+use proto::tikv::kvrpcpb::{self, Context, Op};
+use proto::tikv::tikvpb::tikv_client::TikvClient;
+use tikv_client::{TimestampExt, TransactionClient};
+use tonic::transport::Channel;
+
+use crate::support::requests::{channel, context, leader, whole};
+use crate::support::{Cluster, until};
+
+/// A transaction whose client crashes before the end. Its requests are sent without the client library.
+struct Lost {
+    store: TikvClient<Channel>,
+    context: Context,
+    start_version: u64,
+}
+
+impl Lost {
+    async fn begin(cluster: &Cluster, client: &TransactionClient) -> Self {
+        let leads = leader(cluster, 1).await;
+        Self {
+            store: TikvClient::new(channel(cluster, leads).await),
+            context: context(cluster, leads).await,
+            start_version: client.current_timestamp().await.unwrap().version(),
+        }
+    }
+
+    fn mutations(keys: &[&str], op: Op) -> Vec<kvrpcpb::Mutation> {
+        let mutation = |key: &&str| kvrpcpb::Mutation {
+            op: op.into(),
+            key: whole(key),
+            value: "lost".into(),
+            ..kvrpcpb::Mutation::default()
+        };
+        keys.iter().map(mutation).collect()
+    }
+
+    async fn lock(&mut self, primary: &str, keys: &[&str], lock_ttl: u64) {
+        let locked = self
+            .store
+            .kv_pessimistic_lock(kvrpcpb::PessimisticLockRequest {
+                context: Some(self.context.clone()),
+                mutations: Self::mutations(keys, Op::PessimisticLock),
+                primary_lock: whole(primary),
+                start_version: self.start_version,
+                for_update_ts: self.start_version,
+                lock_ttl,
+                ..kvrpcpb::PessimisticLockRequest::default()
+            });
+        assert!(locked.await.unwrap().into_inner().errors.is_empty());
+    }
+
+    async fn prewrite(&mut self, primary: &str, keys: &[&str], lock_ttl: u64, is_locked: bool) {
+        let action = match is_locked {
+            true => PessimisticAction::DoPessimisticCheck,
+            false => PessimisticAction::SkipPessimisticCheck,
+        };
+        let prewritten = self.store.kv_prewrite(kvrpcpb::PrewriteRequest {
+            context: Some(self.context.clone()),
+            mutations: Self::mutations(keys, Op::Put),
+            primary_lock: whole(primary),
+            start_version: self.start_version,
+            for_update_ts: if is_locked { self.start_version } else { 0 },
+            pessimistic_actions: vec![action.into(); keys.len()],
+            lock_ttl,
+            ..kvrpcpb::PrewriteRequest::default()
+        });
+        assert!(prewritten.await.unwrap().into_inner().errors.is_empty());
+    }
+}
+
+async fn put(client: &TransactionClient, key: &str) -> Result<(), tikv_client::Error> {
+    let mut transaction = client.begin_optimistic().await?;
+    transaction.put(key.to_owned(), "new").await?;
+    transaction.commit().await.map(drop)
+}
+
+async fn get(client: &TransactionClient, key: &str) -> Option<Vec<u8>> {
+    let mut transaction = client.begin_optimistic().await.unwrap();
+    let value = until("the key is read", async || {
+        transaction.get(key.to_owned()).await.ok()
+    });
+    let value = value.await;
+    transaction.rollback().await.unwrap();
+    value
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn lock_of_a_crashed_transaction_expires() {
+    let cluster = Cluster::start(3);
+    let client = cluster.transactions().await;
+    let mut lost = Lost::begin(&cluster, &client).await;
+    lost.prewrite("primary", &["secondary"], 1000, false).await;
+    assert_eq!(get(&client, "secondary").await, None);
+    // The reader has rolled back the transaction, so the transaction cannot lock its primary key any more.
+    let again = lost.store.kv_prewrite(kvrpcpb::PrewriteRequest {
+        context: Some(lost.context.clone()),
+        mutations: Lost::mutations(&["primary"], Op::Put),
+        primary_lock: whole("primary"),
+        start_version: lost.start_version,
+        ..kvrpcpb::PrewriteRequest::default()
+    });
+    assert!(!again.await.unwrap().into_inner().errors.is_empty());
+
+    let mut lost = Lost::begin(&cluster, &client).await;
+    lost.lock("primary", &["locked"], 1).await;
+    until("another client writes the key", async || {
+        put(&client, "locked").await.ok()
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn resolving_expired_locks_keeps_a_committed_transaction() {
+    let cluster = Cluster::start(3);
+    let client = cluster.transactions().await;
+    let mut lost = Lost::begin(&cluster, &client).await;
+    lost.lock("orphan", &["orphan"], 1).await;
+    lost.lock("first", &["first", "second"], 1).await;
+    lost.prewrite("first", &["first", "second"], 1, true).await;
+    let commit = lost.store.kv_commit(kvrpcpb::CommitRequest {
+        context: Some(lost.context.clone()),
+        keys: vec![whole("first")],
+        start_version: lost.start_version,
+        commit_version: client.current_timestamp().await.unwrap().version(),
+    });
+    assert!(commit.await.unwrap().into_inner().error.is_none());
+    // A client that finds the expired lock resolves all locks of the transaction in the region. This must not undo the commit.
+    until("another client writes the key", async || {
+        put(&client, "orphan").await.ok()
+    })
+    .await;
+    for key in ["first", "second"] {
+        assert_eq!(
+            get(&client, key).await.as_deref(),
+            Some(&b"lost"[..]),
+            "{key}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn too_long_keys_and_values_are_refused() {
+    let mut cluster = Cluster::start(3);
+    let (client, raw) = (cluster.transactions().await, cluster.raw().await);
+    for key_len in [9 << 10, 70 << 10] {
+        let long = "k".repeat(key_len);
+        let told = raw.put(long.clone(), "v").await.unwrap_err();
+        assert!(
+            format!("{told:?}").contains("the limit is 8192"),
+            "{told:?}"
+        );
+        let told = put(&client, &long).await.unwrap_err();
+        assert!(
+            format!("{told:?}").contains("the limit is 8192"),
+            "{told:?}"
+        );
+    }
+    let told = raw.put("k".to_owned(), vec![0; 5 << 20]).await.unwrap_err();
+    assert!(format!("{told:?}").contains("split the value"), "{told:?}");
+    // A value with the maximum length must still be readable.
+    let longest = vec![7; (4 << 20) - (80 << 10)];
+    raw.put("k".to_owned(), longest.clone()).await.unwrap();
+    assert!(raw.get("k".to_owned()).await.unwrap() == Some(longest));
+    (1..=3).for_each(|id| cluster.kill(id));
+    (1..=3).for_each(|id| cluster.run(id));
+    until("they serve again", async || put(&client, "k").await.ok()).await;
+}

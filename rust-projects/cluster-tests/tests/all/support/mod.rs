@@ -1,0 +1,158 @@
+//! Starts clusters of node processes, and creates clients for them.
+
+pub(crate) mod figures;
+pub(crate) mod locks;
+pub(crate) mod requests;
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+
+use kvstore_raft::{Credentials, Operator, Token};
+use storage_tikv::{Options, TikvEngine};
+use test_support::{DEADLINE, Place, Process};
+use tikv_client::{Config, RawClient, TransactionClient};
+
+/// A running cluster. Its nodes are numbered from 1.
+pub(crate) struct Cluster {
+    pub(crate) place: Place,
+    nodes: Vec<Option<Process>>,
+    /// The TiKV API version with which nodes are started.
+    api: &'static str,
+}
+
+impl Cluster {
+    /// Starts a cluster with this number of nodes, and with TiKV API version 2.
+    pub(crate) fn start(nodes: usize) -> Self {
+        Self::start_with_api(nodes, "2")
+    }
+
+    /// Starts a cluster with this number of nodes, and with the TiKV API version `api`.
+    pub(crate) fn start_with_api(nodes: usize, api: &'static str) -> Self {
+        let mut cluster = Self {
+            api,
+            ..Self::place(nodes)
+        };
+        (1..=nodes).for_each(|id| cluster.run(id));
+        cluster
+    }
+
+    /// Reserves ports and directories for this number of nodes, without starting them.
+    pub(crate) fn place(nodes: usize) -> Self {
+        Self {
+            place: Place::new(env!("CARGO_BIN_EXE_test-node"), nodes, nodes),
+            nodes: (0..nodes).map(|_| None).collect(),
+            api: "2",
+        }
+    }
+
+    /// Starts or restarts a node.
+    pub(crate) fn run(&mut self, id: usize) {
+        let api = format!("--api-version={}", self.api);
+        let node = self.place.found_with(id, &[api, "--segment-mib=16".into()]);
+        self.nodes[id - 1] = Some(node);
+    }
+
+    /// Sets the TiKV API version for the next start of a node.
+    pub(crate) fn set_api(&mut self, api: &'static str) {
+        self.api = api;
+    }
+
+    /// Kills a node with SIGKILL, and waits until it has ended.
+    pub(crate) fn kill(&mut self, id: usize) {
+        self.nodes[id - 1] = None;
+    }
+
+    /// Returns the address of each node for TiKV clients.
+    pub(crate) fn endpoints(&self) -> Vec<String> {
+        let ids = 1..=self.nodes.len();
+        ids.map(|id| self.place.peer_addr(id)).collect()
+    }
+
+    /// Returns a client for administrative commands, as `kvs-admin` uses it.
+    pub(crate) fn operator(&self) -> Operator {
+        let token = Token::read(&self.place.token_file(1));
+        let token = token.expect("a running node has a token file");
+        let first = self.endpoints().swap_remove(0);
+        Operator::new(first, Some(token), Credentials::default())
+    }
+
+    /// Returns the address with which the storage engine `tikv` opens a namespace in this cluster.
+    pub(crate) fn address(&self, namespace: &str) -> storage_tikv::Address {
+        let nodes = self.endpoints().join(",");
+        let address = format!("tikv://{nodes}/{namespace}").parse();
+        address.expect("the address is valid")
+    }
+
+    /// Opens a namespace with the storage engine `tikv`. Waits until the cluster has a leader.
+    pub(crate) fn engine(&self, namespace: &str) -> TikvEngine {
+        self.patient_engine(namespace, &Options::default())
+    }
+
+    /// Opens a namespace with the storage engine `tikv` and these options. Waits until the cluster has a leader.
+    pub(crate) fn patient_engine(&self, namespace: &str, options: &Options) -> TikvEngine {
+        let address = self.address(namespace);
+        test_support::until("an engine connects", || {
+            TikvEngine::connect_with(&address, options).ok()
+        })
+    }
+
+    pub(crate) async fn transactions(&self) -> TransactionClient {
+        self.transactions_with(Config::default().with_default_keyspace())
+            .await
+    }
+
+    pub(crate) async fn transactions_with(&self, config: Config) -> TransactionClient {
+        until("a transactional client connects", async || {
+            let config = config.clone();
+            TransactionClient::new_with_config(self.endpoints(), config)
+                .await
+                .ok()
+        })
+        .await
+    }
+
+    pub(crate) async fn raw(&self) -> RawClient {
+        self.raw_with(Config::default().with_default_keyspace())
+            .await
+    }
+
+    pub(crate) async fn raw_with(&self, config: Config) -> RawClient {
+        until("a raw client connects", async || {
+            let config = config.clone();
+            RawClient::new_with_config(self.endpoints(), config)
+                .await
+                .ok()
+        })
+        .await
+    }
+}
+
+/// Returns the path of an example program, which `cargo test` has built.
+pub(crate) fn example(name: &str) -> PathBuf {
+    let programs = Path::new(env!("CARGO_BIN_EXE_test-node")).parent();
+    let path = programs
+        .expect("the program has a parent directory")
+        .join("examples");
+    let path = path.join(name);
+    assert!(
+        path.exists(),
+        "build it first: cargo build --workspace --example {name}"
+    );
+    path
+}
+
+/// Repeats `attempt` until it returns a value. Panics if there is no value within [`DEADLINE`]. `what` describes the expected event in the panic
+/// message.
+pub(crate) async fn until<T>(what: &str, mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
+    let began = Instant::now();
+    loop {
+        if let Some(result) = attempt().await {
+            return result;
+        }
+        assert!(
+            began.elapsed() < DEADLINE,
+            "timed out while waiting: {what}"
+        );
+        tokio::time::sleep(Duration::from_millis(5)).await;
+    }
+}

@@ -1,0 +1,15 @@
+//! The tests of this crate as one program, so that dependencies are linked once.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod cursors;
+mod eviction;
+mod large_values;
+mod memory;
+mod model;
+mod overlay;
+mod repair;
+mod scenarios;
+mod session;
+mod support;
+mod version_0_1;

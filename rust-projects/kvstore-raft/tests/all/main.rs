@@ -1,0 +1,17 @@
+//! The tests of this crate as one program, so that dependencies are linked once.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod access;
+mod client_tls;
+mod cluster;
+mod connections;
+mod first_contact;
+mod logs;
+mod operating;
+mod readme;
+mod snapshots;
+mod stale;
+mod support;
+mod tls;
+mod watch;

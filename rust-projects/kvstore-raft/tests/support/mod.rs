@@ -1,8 +1,0 @@
-//! Clusters of this build's `kvs-node`.
-
-use test_support::Place;
-
-/// Reserves a directory and addresses for `nodes` nodes. The first `founders` of them create the cluster.
-pub(crate) fn place(nodes: usize, founders: usize) -> Place {
-    Place::new(env!("CARGO_BIN_EXE_kvs-node"), nodes, founders)
-}

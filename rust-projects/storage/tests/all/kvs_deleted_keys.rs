@@ -1,0 +1,114 @@
+//! Limits for the memory that deleted keys and old records take.
+
+use storage::file::FileSystem;
+use storage::file::fault::FaultFs;
+use storage::kvs::{LogEngine, Options};
+use storage::{Batch, Engine, KeyRange, Snapshots, SyncPolicy};
+
+use crate::support;
+
+const SEGMENT_BYTES: u64 = 16 << 10;
+
+fn open(disk: &FaultFs) -> LogEngine {
+    let options = Options {
+        segment_bytes: SEGMENT_BYTES,
+        garbage_percent: 33,
+        ..support::options(disk).with_sync(SyncPolicy::Never)
+    };
+    support::open_with(options).unwrap()
+}
+
+/// Stores and deletes 50 keys, whose records have about 1 KiB.
+fn put_and_delete(engine: &LogEngine, round: u8) {
+    let keys = || (0..50).map(|number| vec![b'k', round, number]);
+    let (mut puts, mut deletions) = (Batch::new(), Batch::new());
+    for key in keys() {
+        puts.put(key.clone(), "12345");
+        if round.is_multiple_of(2) {
+            deletions.delete(key);
+        }
+    }
+    deletions.delete_range(KeyRange::prefix(&[b'k', round]));
+    engine.write(&puts).unwrap();
+    engine.write(&deletions).unwrap();
+}
+
+#[test]
+fn deleted_keys_leave_memory_although_garbage_is_rare() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    for number in 0..100 {
+        engine.put(&[b'v', number], &[7; 8000]).unwrap();
+    }
+    (0..100).for_each(|round| put_and_delete(&engine, round));
+    let before = engine.stats().deleted_key_bytes;
+    engine.close().unwrap();
+    let engine = open(&disk);
+    assert_eq!(engine.stats().deleted_key_bytes, before);
+    engine.maintain().unwrap();
+    let after = engine.stats().deleted_key_bytes;
+    assert!(after < before / 4, "{after} of {before} bytes are left");
+    assert_eq!(support::content(&engine).len(), 100);
+}
+
+#[test]
+fn deleted_keys_between_large_values_leave_memory() {
+    let engine = open(&FaultFs::new());
+    for round in 0..200 {
+        put_and_delete(&engine, round);
+        engine.put(&[b'v', round], &[7; 14_000]).unwrap();
+    }
+    let before = engine.stats().deleted_key_bytes;
+    engine.maintain().unwrap();
+    let after = engine.stats().deleted_key_bytes;
+    assert!(after < before / 4, "{after} of {before} bytes are left");
+}
+
+#[test]
+fn open_snapshot_does_not_keep_keys_that_it_never_saw() {
+    let engine = open(&FaultFs::new());
+    engine.put(b"old", b"value").unwrap();
+    let expected = support::content(&engine);
+    let snapshot = engine.snapshot().unwrap();
+    for round in 0..=250 {
+        // Compaction copies these keys together with the old value, and later they are deleted.
+        let mut batch = Batch::new();
+        batch.delete_range(KeyRange::all());
+        for number in 0..100 {
+            batch.put(vec![b'l', round, number], "12345");
+        }
+        engine.write(&batch).unwrap();
+        engine.put(b"filler", &[7; 16_000]).unwrap();
+        engine.maintain().unwrap();
+    }
+    let stats = engine.stats();
+    assert!(stats.deleted_key_bytes < 2 * SEGMENT_BYTES, "{stats:?}");
+    assert!(stats.disk_bytes < 4 * SEGMENT_BYTES, "{stats:?}");
+    assert_eq!(support::content(&*snapshot), expected);
+}
+
+/// Opening the engine loads all hint files into memory at the same time.
+#[test]
+fn hint_files_stay_small_although_garbage_is_rare() {
+    for reopens in [false, true] {
+        let disk = FaultFs::new();
+        let mut engine = open(&disk);
+        for number in 0..200 {
+            engine.put(&[b'v', number], &[7; 16_000]).unwrap();
+        }
+        for round in 0..100 {
+            engine.put(&[b'k', round], b"stays").unwrap();
+            (0..30).for_each(|_| engine.put(&[b'c'; 200], b"counter").unwrap());
+        }
+        if reopens {
+            engine.close().unwrap();
+            engine = open(&disk);
+        }
+        engine.maintain().unwrap();
+        let mut hints = disk.list(support::DIR.as_ref()).unwrap();
+        hints.retain(|path| support::has_extension(path, "hint"));
+        let len = |path: &std::path::PathBuf| disk.read(path).unwrap().len() as u64;
+        let bytes: u64 = hints.iter().map(len).sum();
+        assert!(bytes < 5 * SEGMENT_BYTES, "{bytes} bytes");
+    }
+}

@@ -1,0 +1,282 @@
+//! Tests on a full disk: which operations still work, and that the space freed for deletes is available to them.
+
+use std::path::{Path, PathBuf};
+
+use storage::file::FileSystem;
+use storage::file::fault::{CrashMode, Fault, FaultFs, Operation};
+use storage::kvs::{LogEngine, Options};
+use storage::{Batch, Checkpoint, Engine, Error, KeyRange, Op, Reader};
+
+use crate::support::{self, open_with};
+
+const SEGMENT: u64 = 1500;
+const RESERVE: u64 = 2048;
+
+fn options(disk: &FaultFs) -> Options {
+    Options {
+        segment_bytes: SEGMENT,
+        reserve_bytes: RESERVE,
+        ..support::options(disk)
+    }
+}
+
+fn open(disk: &FaultFs) -> LogEngine {
+    open_with(options(disk)).unwrap()
+}
+
+fn key(number: usize) -> Vec<u8> {
+    format!("key{number:03}").into_bytes()
+}
+
+/// Limits the free space of the disk to `free` bytes.
+fn leave(disk: &FaultFs, free: u64) {
+    disk.set_capacity(Some(disk.used_bytes() + free));
+}
+
+/// Overwrites a few keys until no further segment can be created. Returns the number of writes.
+fn fill_with_garbage(engine: &LogEngine) -> usize {
+    let refused = (0..1000).find(|at| match engine.put(&key(at % 4), &[b'x'; 100]) {
+        Ok(()) => false,
+        Err(error) => {
+            assert!(matches!(error, Error::DiskFull { .. }), "{error}");
+            true
+        }
+    });
+    refused.expect("the disk fills up")
+}
+
+#[test]
+fn compaction_works_with_any_amount_of_free_space() {
+    for free in (0..3 * SEGMENT).step_by(50) {
+        let disk = FaultFs::new();
+        let engine = open(&disk);
+        leave(&disk, 4 * SEGMENT + free);
+        let written = fill_with_garbage(&engine);
+        assert!(written > 20, "{written}");
+        engine
+            .maintain()
+            .unwrap_or_else(|error| panic!("{free} bytes free: {error}"));
+        assert!(engine.stats().compacted_segments > 0, "{free} bytes free");
+        engine
+            .put(&key(0), b"again")
+            .unwrap_or_else(|error| panic!("{free} bytes free: {error}"));
+        assert!(engine.stats().reserve_held, "{free} bytes free");
+        for number in 1..4 {
+            assert_eq!(engine.get(&key(number)).unwrap().unwrap().len(), 100);
+        }
+    }
+}
+
+#[test]
+fn compaction_needs_no_more_than_the_reserved_disk_space() {
+    // Compaction needs space for the live records of a segment, and also for batch numbers, a frame header and a
+    // footer.
+    let put_all = |engine: &LogEngine, count: usize| {
+        let mut batch = Batch::new();
+        (0..count).for_each(|number| {
+            batch.put(key(number), "");
+        });
+        engine.write(&batch).unwrap();
+    };
+    for free in (0..2 * SEGMENT).step_by(25) {
+        let disk = FaultFs::new();
+        let engine = open(&disk);
+        put_all(&engine, 60);
+        engine.put(b"large", &[b'x'; 400]).unwrap();
+        // These records are in the next segment. Only the first segment is compacted.
+        put_all(&engine, 20);
+        leave(&disk, free);
+        engine
+            .maintain()
+            .unwrap_or_else(|error| panic!("{free} bytes free: {error}"));
+        assert!(engine.stats().compacted_segments > 0, "{free} bytes free");
+        assert_eq!(engine.stats().keys, 61);
+    }
+}
+
+#[test]
+fn store_with_a_full_last_segment_opens_on_a_full_disk() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    engine.put(b"large", &[b'x'; 2 * SEGMENT as usize]).unwrap();
+    engine.close().unwrap();
+    leave(&disk, 0);
+    let engine = open(&disk);
+    assert!(engine.get(b"large").unwrap().is_some());
+    let error = engine.put(b"more", &[b'x'; 500]).unwrap_err();
+    assert!(matches!(error, Error::DiskFull { .. }), "{error}");
+    engine.write(Batch::new().delete("large")).unwrap();
+    engine.maintain().unwrap();
+    engine.put(b"more", &[b'x'; 500]).unwrap();
+    drop(engine);
+    assert_eq!(open(&disk).stats().keys, 1);
+}
+
+#[test]
+fn full_disk_after_a_failed_sync_keeps_acknowledged_writes() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    engine.put(b"before", b"1").unwrap();
+    disk.fail_nth(1, Fault::IoLosingData, |operation| {
+        matches!(operation, Operation::SyncData { .. })
+    });
+    engine.put(b"failed", b"2").unwrap_err();
+    drop(engine);
+    // There is no space to copy the last segment.
+    leave(&disk, 0);
+    let engine = open(&disk);
+    engine.put(b"after", b"3").unwrap();
+    let engine = open(&disk.crash(CrashMode::LoseAll));
+    assert!(engine.contains(b"before").unwrap());
+    assert!(engine.contains(b"after").unwrap());
+}
+
+#[test]
+fn full_disk_delays_hint_files_until_space_is_reserved_again() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    for number in 0..5 {
+        engine.put(&key(number), &[b'x'; 1000]).unwrap();
+    }
+    drop(engine);
+    // There is enough space for hint files, but not for the larger reserve.
+    leave(&disk, 10 * SEGMENT);
+    let engine = open_with(Options {
+        reserve_bytes: 100 * SEGMENT,
+        ..options(&disk)
+    })
+    .unwrap();
+    let has_hint = |segment: &PathBuf| disk.exists(&segment.with_extension("hint")).unwrap();
+    engine.maintain().unwrap();
+    assert!(!engine.stats().reserve_held);
+    assert!(!has_hint(&support::segments(&disk)[0]));
+    leave(&disk, 100 * SEGMENT);
+    engine.maintain().unwrap();
+    assert!(engine.stats().reserve_held);
+    assert!(support::segments(&disk).iter().all(has_hint));
+}
+
+/// Opens an engine with the sizes of a server.
+fn open_large(disk: &FaultFs) -> LogEngine {
+    let files = std::sync::Arc::new(disk.clone());
+    open_with(Options {
+        files,
+        background: false,
+        ..Options::default()
+    })
+    .unwrap()
+}
+
+#[test]
+fn small_store_takes_little_space_after_many_overwrites() {
+    let disk = FaultFs::new();
+    let engine = open_large(&disk);
+    for round in 0..4 {
+        assert!(disk.used_bytes() < 5 << 20, "{}", disk.used_bytes());
+        engine.put(&key(round), b"stays").unwrap();
+        for _ in 0..30 {
+            engine.put(b"key", &[b'x'; 50_000]).unwrap();
+        }
+        engine.maintain().unwrap();
+        assert_eq!(engine.stats().segments, 2);
+    }
+}
+
+#[test]
+fn deleting_a_few_values_makes_room_on_a_small_disk() {
+    let disk = FaultFs::new();
+    disk.set_capacity(Some(16 << 20));
+    let engine = open_large(&disk);
+    let put = |number| engine.put(&key(number), &[b'x'; 100_000]);
+    let stored = (0..).find(|&number| put(number).is_err()).unwrap();
+    assert!(stored > 70, "{stored}");
+    for number in [0, 30, 60] {
+        engine.write(Batch::new().delete(key(number))).unwrap();
+    }
+    engine.maintain().unwrap();
+    put(stored).unwrap();
+}
+
+#[test]
+fn deletions_leave_enough_space_to_delete_all_keys() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    leave(&disk, 10 * SEGMENT);
+    let fill = || {
+        (0..)
+            .find(|&number| engine.put(&key(number), b"value").is_err())
+            .unwrap()
+    };
+    let stored = fill();
+    let delete = |number| engine.write(Batch::new().delete(key(number)));
+    assert!((0..stored).step_by(5).any(|number| delete(number).is_err()));
+    engine
+        .write(Batch::new().delete_range(KeyRange::all()))
+        .unwrap();
+    engine.maintain().unwrap();
+    assert!(fill() > stored * 9 / 10);
+}
+
+#[test]
+fn refused_writes_do_not_use_up_segment_numbers() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    let put = || engine.put(b"large", &[b'x'; 2 * SEGMENT as usize]);
+    leave(&disk, SEGMENT);
+    put().unwrap_err();
+    disk.set_capacity(None);
+    put().unwrap();
+    assert!(support::segments(&disk)[1].ends_with("0000000002.segment"));
+}
+
+#[test]
+fn compaction_keeps_the_reserve_while_a_backup_exists() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    for number in 0..200 {
+        engine.put(&key(number), &[b'x'; 100]).unwrap();
+    }
+    for number in (0..200).step_by(2) {
+        engine.write(Batch::new().delete(key(number))).unwrap();
+    }
+    let backup = Path::new("/backup");
+    engine.checkpoint(backup).unwrap();
+    leave(&disk, 0);
+    let _ = engine.maintain();
+    let reserved = disk.read(Path::new("/data/RESERVE")).unwrap().len() as u64;
+    assert!(reserved > RESERVE * 3 / 4, "{reserved}");
+    let mut flush = Batch::new();
+    flush.delete_range(KeyRange::prefix(b"key00"));
+    engine.write(&flush).unwrap();
+
+    let before = engine.stats().disk_bytes;
+    for path in disk.list(backup).unwrap() {
+        disk.remove(&path).unwrap();
+    }
+    engine.maintain().unwrap();
+    assert!(engine.stats().disk_bytes < before * 3 / 4);
+}
+
+#[test]
+fn segment_too_large_to_copy_does_not_stop_compaction() {
+    let disk = FaultFs::new();
+    let engine = open(&disk);
+    let large = [b'x'; 10 * SEGMENT as usize];
+    let mut batch = Batch::new();
+    for key in ["kept", "first", "second", "third"] {
+        batch.put(key, large.to_vec());
+    }
+    engine.write(&batch).unwrap();
+    for number in 0..100 {
+        engine.put(&key(number), &[b'x'; 100]).unwrap();
+    }
+    let mut batch = Batch::new();
+    batch.delete("first").delete("second").delete("third");
+    batch.extend((0..100).step_by(2).map(|number| Op::Delete {
+        key: key(number).into(),
+    }));
+    engine.write(&batch).unwrap();
+    leave(&disk, 0);
+    let _ = engine.maintain();
+    engine.put(b"new", &[b'x'; SEGMENT as usize]).unwrap();
+}

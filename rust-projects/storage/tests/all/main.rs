@@ -1,0 +1,22 @@
+//! The tests of this crate, except the contract suite, as one program, so that dependencies are linked once.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod damage;
+mod fixtures;
+mod hostile_bytes;
+mod kvs_crash;
+mod kvs_deleted_keys;
+mod kvs_failed_operation;
+mod kvs_full_disk;
+mod kvs_open_cost;
+mod kvs_race;
+mod lost_writes;
+mod model;
+mod model_crash;
+mod support;
+
+#[path = "../contract/engines.rs"]
+mod engines;
+#[path = "../contract/subject.rs"]
+mod subject;
