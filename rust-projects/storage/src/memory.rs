@@ -37,10 +37,17 @@ use crate::{
 
 type Map = BTreeMap<Bytes, Bytes>;
 
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct State {
     map: Arc<Map>,
     applied: Seq,
+}
+
+/// Does not print the data, which may be secret.
+impl std::fmt::Debug for State {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("State").finish_non_exhaustive()
+    }
 }
 
 /// Engine `memory`; see the [module](self) for its costs.

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
 use ark_std::rand::rngs::OsRng;
+use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
-    Result, StoreArgs, TimedProof, milliseconds, read_secret, read_secret_text,
+    Result, StoreArgs, TimedProof, ask_secret, milliseconds, read_secret, read_secret_text,
 };
 use gadgets::context::{abi_encode_address, keccak};
 use serde::Serialize;
@@ -69,7 +70,7 @@ struct User {
     #[command(flatten)]
     place: StoreArgs,
     /// The user's name
-    #[arg(long = "user", value_name = "USER")]
+    #[arg(long = "user", value_name = "USER", value_parser = NonEmptyStringValueParser::new())]
     name: String,
     /// File whose first line is the password; only you may be able to read it. Default: ask for it
     #[arg(long, value_name = "FILE")]
@@ -123,19 +124,15 @@ impl Application for App {
 fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>> {
     let text = match file {
         Some(file) => read_secret_text(file)?,
-        None => Zeroizing::new(rpassword::prompt_password(prompt).map_err(|error| {
+        None => ask_secret(prompt).map_err(|error| {
             Error::new(format_args!(
-                "cannot ask for the password: {error}; pass a file with --password-file"
+                "cannot ask for the password: {error}; try again, or pass a file with --password-file"
             ))
-        })?),
+        })?,
     };
     match text.lines().next().unwrap_or_default() {
         "" => Err(Error::new(
             "no password: type it at the prompt, or pass a file with --password-file",
-        )),
-        // The prompt replaces all invalid bytes by this character, so different passwords would be equal.
-        line if file.is_none() && line.contains(char::REPLACEMENT_CHARACTER) => Err(Error::new(
-            "the terminal does not use UTF-8: change its encoding, or pass a file with --password-file",
         )),
         line => Ok(Zeroizing::new(line.to_owned())),
     }
@@ -275,8 +272,8 @@ impl<'w> Service<'w> {
         )?;
         // Save the salt before the transaction: without the salt, the user could never log in. If the transaction fails, the name is still
         // free, and the next registration saves another salt.
-        self.records.replace(of.user, &registration)?;
-        self.own_records.replace(of.user, &registration)?;
+        self.records.save_for_contract(of.user, &registration)?;
+        self.own_records.save_for_contract(of.user, &registration)?;
         let call = contract::registerCall {
             user: B256::from(user_word(SERVICE, of.user)),
             commitment: word(registration.commitment),
@@ -327,7 +324,7 @@ impl<'w> Service<'w> {
         };
         let (public, private) = secrets.login(commitment, &intent, &challenge)?;
         if !has_own_copy {
-            self.own_records.replace(of.user, &registration)?;
+            self.own_records.save_for_contract(of.user, &registration)?;
         }
         Ok((self.loaded.prove(&public, &private)?, challenge.expiry_s))
     }
@@ -431,7 +428,7 @@ mod tests {
         service.own_records = Registry::new(empty, SERVICE);
         service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
         let salt = salt.expect("readable").expect("stored");
-        service.records.replace("ann", &salt).expect("one write");
+        service.records.save_for_contract("ann", &salt).expect("one write");
         let login = service.login(&credentials, "log in");
         login.expect("the store has the salt");
         service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);

@@ -245,7 +245,11 @@ impl Secrets {
         self.private.commitment()
     }
 
-    /// Returns the inputs of the proof with which the user answers a login challenge. `registered` is the user's commitment in the registry.
+    /// Returns the inputs of the proof with which the user answers a login challenge.
+    ///
+    /// `registered` is the user's commitment. The client reads it from the contract, or keeps it from its registration. **A registry without a
+    /// blockchain must never send it**: anyone could then ask for it, and guess the password. A client that has lost it can pass
+    /// [`Self::commitment`], but must then itself make sure that a user who has a key file never logs in without it.
     ///
     /// # Errors
     ///

@@ -9,7 +9,7 @@
 //!
 //! ```text
 //! password/user/USER                 commitment (32), memory, passes, lanes (4 each), salt
-//! password/earlier/USER COMMITMENT   a record that stays when password/user is replaced
+//! password/earlier/USER COMMITMENT   the same for a user of a contract, see `Registry::save_for_contract`
 //! password/name/USER                 a claim of the name      USER is user_word, 32 bytes
 //! password/login/USER NONCE          a claim of the nonce     NONCE 8 bytes
 //! ```
@@ -18,22 +18,24 @@ use ark_bn254::Fr;
 use gadgets::context::Word;
 use proof::statement::Statement;
 use proof::verify::{Proof, Verifier, VerifyError};
-use storage::{Batch, Direction, Engine, KeyRange};
+use storage::{Direction, Engine, KeyRange};
 use zk_store::{StoreError, claim, number_bytes, read_number};
 
-use crate::client::{Cost, Registration};
+use crate::client::{Cost, MIN_SALT_BYTES, Registration};
 use crate::statement::{Action, Challenge, Login, Public, user_word};
 
 /// Longest time in seconds that a challenge is valid. The shorter it is, the less time an attacker has to use a stolen proof.
 pub const MAX_OPEN_S: u64 = 600;
+/// Time in seconds for which a new challenge is valid. It is below [`MAX_OPEN_S`], so that a server whose clock is behind accepts it too.
+const OPEN_S: u64 = 300;
+/// Longest salt in bytes that the registry stores.
+const MAX_SALT_BYTES: usize = 64;
 
 /// A registered user.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Record {
-    /// The data of the registration.
-    pub registration: Registration,
+struct Record {
+    registration: Registration,
     /// Number of logins so far.
-    pub nonce: u64,
+    nonce: u64,
 }
 
 /// An error from [`Registry`].
@@ -45,6 +47,9 @@ pub enum LoginError {
     /// The name is already registered.
     #[error("the user is registered already")]
     Taken,
+    /// The salt is too short or too long. Contains its length in bytes.
+    #[error("the salt has {0} bytes: use {MIN_SALT_BYTES} to {MAX_SALT_BYTES}")]
+    SaltLength(usize),
     /// The user is not registered.
     #[error("the user is not registered")]
     Unknown,
@@ -55,7 +60,7 @@ pub enum LoginError {
     #[error("the challenge has expired: ask for a new one")]
     Expired,
     /// The challenge is valid for too long, or is for another registry or session.
-    #[error("the challenge was not issued by this registry for this session: ask for a new one")]
+    #[error("the challenge is for another registry or session, or is valid for too long: ask for a new one")]
     Foreign,
     /// The proof is not valid.
     #[error("the login was refused: {0}")]
@@ -82,8 +87,9 @@ impl<E: Engine> Registry<E> {
     ///
     /// # Errors
     ///
-    /// [`LoginError::Taken`], or [`LoginError::Store`] if the store fails.
+    /// [`LoginError::Taken`], [`LoginError::SaltLength`], or [`LoginError::Store`] if the store fails.
     pub fn register(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
+        let bytes = to_bytes(registration)?;
         let word = user_word(&self.service, user);
         let exists = self
             .engine
@@ -93,41 +99,35 @@ impl<E: Engine> Registry<E> {
         if exists || !claim(&self.engine, &name).map_err(StoreError::from)? {
             return Err(LoginError::Taken);
         }
-        let stored = self.engine.put(&user_key(&word), &to_bytes(registration));
+        let stored = self.engine.put(&user_key(&word), &bytes);
         Ok(stored.map_err(StoreError::from)?)
     }
 
-    /// Stores the registration of a user, and replaces an earlier one. Use this function if a contract decides whether the name is free.
-    /// The earlier one stays available through [`Self::registration`], because its transaction may still reach the chain.
+    /// Saves the salt and the cost for a commitment that the user is about to send to the contract, in `register` or `change`. Only
+    /// [`Self::registration`] reads them: they neither take the name nor allow a login at this registry.
+    ///
+    /// **The user must not send the commitment anywhere else until this call has succeeded.** The first salt for a commitment stays for ever,
+    /// and cannot be checked. An attacker who saw the commitment earlier could save a wrong salt, and the user could never log in.
     ///
     /// # Errors
     ///
-    /// [`LoginError::Taken`] if the user has a registration with the same commitment and another salt or cost: an attacker can copy a
-    /// commitment from a transaction. [`LoginError::Store`] if the store fails.
-    pub fn replace(&mut self, user: &str, registration: &Registration) -> Result<(), LoginError> {
+    /// [`LoginError::Taken`] if the commitment already has another salt or cost: then do not send it, and create a new registration.
+    /// [`LoginError::SaltLength`], or [`LoginError::Store`] if the store fails.
+    pub fn save_for_contract(
+        &mut self,
+        user: &str,
+        registration: &Registration,
+    ) -> Result<(), LoginError> {
         let existing = self.registration(user, registration.commitment)?;
         if existing.is_some_and(|existing| existing != *registration) {
             return Err(LoginError::Taken);
         }
-        let user = user_word(&self.service, user);
-        let earlier = self
-            .engine
-            .get(&user_key(&user))
-            .map_err(StoreError::from)?;
-        let mut batch = Batch::new();
-        if let Some(earlier) = earlier.as_deref().and_then(from_bytes) {
-            batch.put(earlier_key(&user, earlier.commitment), to_bytes(&earlier));
-        }
-        // Another server may replace the user's record without having read it.
-        batch.put(
-            earlier_key(&user, registration.commitment),
-            to_bytes(registration),
-        );
-        batch.put(user_key(&user), to_bytes(registration));
-        Ok(self.engine.write(&batch).map_err(StoreError::from)?)
+        let key = contract_key(&user_word(&self.service, user), registration.commitment);
+        let stored = self.engine.put(&key, &to_bytes(registration)?);
+        Ok(stored.map_err(StoreError::from)?)
     }
 
-    /// Returns the current or replaced registration of a user that has this commitment, or `None` if the store has none.
+    /// Returns the registration for the commitment that the contract has for a user, or `None` if the store has none.
     ///
     /// # Errors
     ///
@@ -138,7 +138,8 @@ impl<E: Engine> Registry<E> {
         commitment: Fr,
     ) -> Result<Option<Registration>, LoginError> {
         let user = user_word(&self.service, user);
-        for key in [user_key(&user), earlier_key(&user, commitment)] {
+        // Earlier versions saved the users of a contract under the second key.
+        for key in [contract_key(&user, commitment), user_key(&user)] {
             let value = self.engine.get(&key).map_err(StoreError::from)?;
             let found = value.as_deref().and_then(from_bytes);
             if let Some(found) = found.filter(|found| found.commitment == commitment) {
@@ -148,13 +149,15 @@ impl<E: Engine> Registry<E> {
         Ok(None)
     }
 
-    /// Returns the record of a user, which the client needs to derive the secrets.
+    /// Returns the salt and the cost of a user, which the client needs to derive the secrets. A server may send them to anyone. The commitment
+    /// never leaves the registry, because with it anyone could guess the password of a user without a key file.
     ///
     /// # Errors
     ///
     /// [`LoginError::Unknown`], or [`LoginError::Store`] if the store fails.
-    pub fn record(&self, user: &str) -> Result<Record, LoginError> {
-        self.record_of(&user_word(&self.service, user))
+    pub fn salt(&self, user: &str) -> Result<(Vec<u8>, Cost), LoginError> {
+        let record = self.record_of(&user_word(&self.service, user))?;
+        Ok((record.registration.salt, record.registration.cost))
     }
 
     fn record_of(&self, user: &Word) -> Result<Record, LoginError> {
@@ -193,12 +196,13 @@ impl<E: Engine> Registry<E> {
         session: Word,
         now_s: u64,
     ) -> Result<Challenge, LoginError> {
+        let user = user_word(&self.service, user);
         Ok(Challenge {
             chain_id: 0,
             contract: [0; 20],
-            user: user_word(&self.service, user),
-            nonce: self.record(user)?.nonce,
-            expiry_s: now_s.saturating_add(MAX_OPEN_S),
+            user,
+            nonce: self.record_of(&user)?.nonce,
+            expiry_s: now_s.saturating_add(OPEN_S),
             action: Action::Login(action),
             session,
         })
@@ -206,6 +210,9 @@ impl<E: Engine> Registry<E> {
 
     /// Logs in with a proof for `challenge`. Accepts each challenge only once. `session` is the key of the session through which the proof
     /// was sent.
+    ///
+    /// **Success shows only that `challenge.user` allows `challenge.action`.** Keep the challenge on the server. If the client sends it back,
+    /// first check that these two fields are the user and the action that you expect: a client can write a challenge itself.
     ///
     /// # Errors
     ///
@@ -253,7 +260,7 @@ fn user_key(user: &Word) -> Vec<u8> {
     [b"password/user/", &user[..]].concat()
 }
 
-fn earlier_key(user: &Word, commitment: Fr) -> Vec<u8> {
+fn contract_key(user: &Word, commitment: Fr) -> Vec<u8> {
     [
         b"password/earlier/",
         &user[..],
@@ -266,7 +273,10 @@ fn logins_key(user: &Word) -> Vec<u8> {
     [b"password/login/", &user[..]].concat()
 }
 
-fn to_bytes(registration: &Registration) -> Vec<u8> {
+fn to_bytes(registration: &Registration) -> Result<Vec<u8>, LoginError> {
+    if !(MIN_SALT_BYTES..=MAX_SALT_BYTES).contains(&registration.salt.len()) {
+        return Err(LoginError::SaltLength(registration.salt.len()));
+    }
     let Cost {
         memory_kib,
         passes,
@@ -279,7 +289,7 @@ fn to_bytes(registration: &Registration) -> Vec<u8> {
             .as_flattened(),
     );
     bytes.extend(&registration.salt);
-    bytes
+    Ok(bytes)
 }
 
 fn from_bytes(bytes: &[u8]) -> Option<Registration> {

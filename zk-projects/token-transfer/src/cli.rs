@@ -33,7 +33,7 @@ const SEED_PREFIX: &str = "keyproof-wallet-1-";
 const EXAMPLES: &str = "\
 Examples:
   zk-prove token mint --wallet ann.seed 1000
-  ben=$(zk-prove token balance --wallet ben.seed | sed -n 's/^address //p')
+  ben=$(zk-prove token address --wallet ben.seed)
   ZK_PROVE_TO=$ben ZK_PROVE_AMOUNT=300 zk-prove token send --wallet ann.seed
   zk-prove token send --wallet ben.seed --to 0x00000000000000000000000000000000000000b0 100
 
@@ -56,16 +56,22 @@ enum Command {
     Send {
         #[command(flatten)]
         file: WalletFile,
-        /// Address of a wallet (see `token balance`), or an account: 0x and 40 hexadecimal digits
+        /// Address of a wallet (see `token address`), or an account: 0x and 40 hexadecimal digits
         #[arg(long, value_name = "ADDRESS", value_parser = parse_recipient)]
         to: To,
         /// Amount in the token's smallest unit
         #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true)]
         amount: u128,
     },
-    /// Search all transfers for the wallet's notes again, for example after damage
+    /// Search all transfers for the wallet's notes again
     #[command(after_help = "Example:\n  zk-prove token scan --wallet ann.seed")]
     Scan {
+        #[command(flatten)]
+        file: WalletFile,
+    },
+    /// Show the address to which others can send tokens. The wallet is created if it does not exist
+    #[command(after_help = EXAMPLES)]
+    Address {
         #[command(flatten)]
         file: WalletFile,
     },
@@ -92,7 +98,7 @@ fn parse_recipient(text: &str) -> std::result::Result<To, String> {
     match text.starts_with("0x") {
         true => Ok(To::Public(parse_address(text)?)),
         false => text.parse().map(To::Private).map_err(|error| {
-            format!("expected an account (0x and 40 hexadecimal digits), or the address that `zk-prove token balance` prints: {error}")
+            format!("expected an account (0x and 40 hexadecimal digits), or the address that `zk-prove token address` prints: {error}")
         }),
     }
 }
@@ -111,8 +117,9 @@ impl Application for App {
         let (Command::Mint { file, .. }
         | Command::Send { file, .. }
         | Command::Scan { file }
+        | Command::Address { file }
         | Command::Balance { file }) = &command;
-        let create = matches!(command, Command::Mint { .. } | Command::Balance { .. });
+        let create = !matches!(command, Command::Send { .. } | Command::Scan { .. });
         file.place.run(checked_keys, |devnet| {
             let is_new = !file.wallet.exists();
             let account = Account::open(devnet, &file.wallet, create);
@@ -129,9 +136,10 @@ impl Application for App {
                 Command::Send { to, amount, .. } => Report::new(&account.transfer(to, *amount)?),
                 Command::Scan { .. } => {
                     account.wallet.rescan()?;
-                    Report::new(&account.balance()?)
+                    Report::secret(&account.balance()?)
                 }
-                Command::Balance { .. } => Report::new(&account.balance()?),
+                Command::Address { .. } => Report::new(&account.own_address()),
+                Command::Balance { .. } => Report::secret(&account.balance()?),
             }
         })
     }
@@ -150,11 +158,10 @@ struct Account<'w> {
     wallet: Wallet<LogEngine>,
 }
 
-/// The result of a transfer.
+/// The result of a transfer. It has no hidden amount, because it may be written to a log that others can read.
 #[derive(Debug, Serialize)]
 struct TransferReceipt {
     what: String,
-    balance: String,
     gas: u64,
     witness_ms: f64,
     proving_ms: f64,
@@ -163,11 +170,19 @@ struct TransferReceipt {
 impl fmt::Display for TransferReceipt {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (what, gas, proving) = (&self.what, self.gas, self.proving_ms);
-        writeln!(
-            out,
-            "{what}, {gas} gas; proved in {proving} ms; balance {}",
-            self.balance
-        )
+        writeln!(out, "{what}, {gas} gas; proved in {proving} ms")
+    }
+}
+
+/// The address of a wallet.
+#[derive(Debug, Serialize)]
+struct OwnAddress {
+    address: String,
+}
+
+impl fmt::Display for OwnAddress {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "{}", self.address)
     }
 }
 
@@ -238,7 +253,13 @@ impl<'w> Account<'w> {
         // Other users may see the directory's name, so it must not show the wallet's address.
         let input = Zeroizing::new([&b"keyproof wallet directory"[..], &*seed].concat());
         let name = format!("wallet-{}", hex::encode(&keccak(&input)[..8]));
-        let wallet = Wallet::open(devnet.private_store(&name)?, keys)?;
+        let advise = |error: Error| {
+            Error::new(format_args!(
+                "{error}. If the directory {name} in --dir is damaged, delete it: the next command rebuilds it from the seed and the chain"
+            ))
+        };
+        let store = devnet.private_store(&name).map_err(advise)?;
+        let wallet = Wallet::open(store, keys).map_err(|error| advise(error.into()))?;
         let mut account = Self {
             devnet,
             loaded,
@@ -246,7 +267,7 @@ impl<'w> Account<'w> {
             address,
             wallet,
         };
-        account.follow()?;
+        account.follow().map_err(advise)?;
         Ok(account)
     }
 
@@ -355,7 +376,6 @@ impl<'w> Account<'w> {
         let gas = self.send(proved)?;
         Ok(TransferReceipt {
             what,
-            balance: self.wallet.balance()?.to_string(),
             gas,
             witness_ms: milliseconds(proved.0.witness),
             proving_ms: milliseconds(proved.0.proving),
@@ -402,18 +422,21 @@ impl<'w> Account<'w> {
         };
         let proved = self.prove(&order)?;
         let what = match to {
-            To::Private(_) => {
-                format!("{amount} sent to a wallet; the chain does not show how much")
-            }
+            To::Private(_) => "sent to a wallet; the chain does not show how much".to_owned(),
             To::Public(account) => format!("{amount} paid out to {account}"),
         };
         self.moved(what, &proved)
     }
 
+    fn own_address(&self) -> OwnAddress {
+        let address = self.wallet.keys().address().to_string();
+        OwnAddress { address }
+    }
+
     fn balance(&self) -> Result<Balance> {
         let lines = self.wallet.history()?;
         Ok(Balance {
-            address: self.wallet.keys().address().to_string(),
+            address: self.own_address().address,
             balance: self.wallet.balance()?.to_string(),
             notes: self.wallet.notes()?.len(),
             scanned: self.wallet.scanned()?,

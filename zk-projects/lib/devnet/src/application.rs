@@ -53,6 +53,16 @@ impl Report {
         })
     }
 
+    /// Creates the report of a command that sent no transaction, with data that only the user may see.
+    ///
+    /// # Errors
+    ///
+    /// If standard output is a file that other users may read.
+    pub fn secret(result: &(impl Serialize + Display)) -> Result<Self> {
+        files::refuse_exposed_output()?;
+        Self::new(result)
+    }
+
     /// Creates a report that is a JSON document with secrets, with or without the option `--json`.
     ///
     /// # Errors

@@ -54,6 +54,9 @@ pub fn read_secret<T: FromStr<Err: Display>>(path: &Path) -> Result<T> {
 ///
 /// If the file cannot be read, is not UTF-8, or another user could read or replace it.
 pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
+    if !path.exists() {
+        refuse_mistaken_name(path)?;
+    }
     refuse_foreign_path(path)?;
     let bytes = Zeroizing::new(secrets::read_private(path)?);
     let text =
@@ -77,14 +80,21 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
             "zk-prove uses this name for a file of its own: choose another name",
         ));
     }
-    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-    if name.len() > 64 && name.iter().all(u8::is_ascii_hexdigit) {
-        return Err(Error::new(
-            "the name of the file looks like a secret: pass the file that contains the secret",
-        ));
-    }
+    refuse_mistaken_name(path)?;
     refuse_foreign_path(&path.with_file_name("."))?;
     Ok(secrets::write_new(path, text.as_bytes())?)
+}
+
+/// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`. The error does not repeat the name.
+fn refuse_mistaken_name(path: &Path) -> Result<()> {
+    let name = path.file_name().unwrap_or_default().as_encoded_bytes();
+    let digits = name.iter().rev().take_while(|byte| byte.is_ascii_hexdigit());
+    match name == b"-" || digits.count() > 64 {
+        true => Err(Error::new(
+            "expected the name of a file, but got `-`, a secret or an address: pass the file that contains the secret",
+        )),
+        false => Ok(()),
+    }
 }
 
 /// Creates a directory unless it exists, and closes it to other users. Unlike the umask, this also overrides an ACL.
@@ -277,8 +287,11 @@ mod tests {
     #[test]
     fn secret_is_not_saved_under_a_dangerous_name() {
         let top = tempfile::tempdir().unwrap();
-        for name in ["chain.json.new", "stores.json.unfinished", &"a1".repeat(36)] {
+        let (digits, address) = ("a1".repeat(36), format!("keyproof-{}", "a1".repeat(36)));
+        for name in ["chain.json.new", "stores.json.unfinished", "-", &digits, &address] {
             assert!(write_secret(&top.path().join(name), "secret").is_err());
+            let error = read_secret_text(&top.path().join(name)).unwrap_err();
+            assert!(!error.to_string().contains(&digits), "{error}");
         }
     }
 

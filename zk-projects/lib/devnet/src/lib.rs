@@ -31,6 +31,7 @@ mod demo;
 mod devnet;
 mod error;
 mod files;
+mod prompt;
 mod prover;
 mod stores;
 
@@ -41,6 +42,7 @@ pub use devnet::{Devnet, OPERATOR, now};
 pub use error::{Error, ErrorKind, Result};
 pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;
+pub use prompt::ask_secret;
 pub use prover::{LoadedProver, TimedProof};
 
 /// Number of deposits or members below which a command warns that an observer can guess the user.

@@ -33,16 +33,13 @@ fn secrets(
     password: &str,
     key: Option<&KeyFile>,
 ) -> Secrets {
-    let record = registry.record(user).unwrap().registration;
-    Secrets::derive(
-        "mail",
-        user,
-        password.as_bytes(),
-        key,
-        &record.salt,
-        record.cost,
-    )
-    .unwrap()
+    let (salt, cost) = registry.salt(user).unwrap();
+    Secrets::derive("mail", user, password.as_bytes(), key, &salt, cost).unwrap()
+}
+
+fn next_nonce(registry: &Registry<impl Engine>) -> u64 {
+    let challenge = registry.challenge("ann", ACTION, SESSION, NOW);
+    challenge.unwrap().nonce
 }
 
 fn prove(prover: &Prover, secrets: &Secrets, challenge: &Challenge) -> Proof {
@@ -69,7 +66,7 @@ fn register_users(registry: &mut Registry<LogEngine>, key: &KeyFile, random: &mu
 fn check_stored_registry(dir: &Path) {
     // The nonce must still be known after the registry was closed and opened again.
     let registry = Registry::new(LogEngine::open(dir, Options::small()).unwrap(), "mail");
-    assert_eq!(registry.record("ann").unwrap().nonce, 1);
+    assert_eq!(next_nonce(&registry), 1);
     drop(registry);
     // The format of the stored data must not change, because new versions must read existing directories.
     // The digest differs in each run: the keys of claims end with random bytes.
@@ -112,9 +109,9 @@ fn login_proof_is_accepted_once_and_only_for_its_challenge() {
     assert!(is_refused(login(&other, [9; 32], NOW)), "another session");
     let other = changed(|other| other.user = user_word("mail", "ben"));
     assert!(is_refused(login(&other, SESSION, NOW)), "another user");
-    let late = login(&challenge, SESSION, NOW + MAX_OPEN_S + 1);
+    let late = login(&challenge, SESSION, challenge.expiry_s + 1);
     assert!(matches!(late, Err(LoginError::Expired)), "{late:?}");
-    let other = changed(|other| other.expiry_s += 1);
+    let other = changed(|other| other.expiry_s = NOW + MAX_OPEN_S + 1);
     assert!(is_foreign(login(&other, SESSION, NOW)), "expires too late");
     assert!(
         is_refused(login(&other, SESSION, NOW + 1)),
@@ -123,7 +120,8 @@ fn login_proof_is_accepted_once_and_only_for_its_challenge() {
     let other = changed(|other| other.chain_id = 1);
     assert!(is_foreign(login(&other, SESSION, NOW)), "for a blockchain");
 
-    login(&challenge, SESSION, NOW + MAX_OPEN_S).unwrap();
+    // The clock of this server is a minute behind the one that issued the challenge.
+    login(&challenge, SESSION, NOW - 60).unwrap();
     let again = login(&challenge, SESSION, NOW);
     assert!(matches!(again, Err(LoginError::Used)), "{again:?}");
     let next = changed(|next| next.nonce = 1);
@@ -158,7 +156,7 @@ fn two_servers_with_one_store_accept_a_name_and_a_proof_once() {
     engine.before_next_write(move || copy(other).unwrap());
     let outcome = login(server());
     assert!(matches!(outcome, Err(LoginError::Used)), "{outcome:?}");
-    assert_eq!(server().record("ann").unwrap().nonce, 1);
+    assert_eq!(next_nonce(&server()), 1);
 }
 
 #[test]
@@ -211,18 +209,36 @@ fn salt_survives_a_copied_commitment_and_a_simultaneous_registration() {
     let [first, second] = [(); 2]
         .map(|()| Secrets::register("mail", "ann", b"pw", None, Cost::MINIMUM, random).unwrap());
     let (mut other, copy) = (server(), first.clone());
-    engine.before_next_write(move || other.replace("ann", &copy).unwrap());
-    server().replace("ann", &second).unwrap();
+    engine.before_next_write(move || other.save_for_contract("ann", &copy).unwrap());
+    server().save_for_contract("ann", &second).unwrap();
     for registration in [first, second] {
         let mut forged = registration.clone();
         forged.salt[0] ^= 1;
         assert!(matches!(
-            server().replace("ann", &forged),
+            server().save_for_contract("ann", &forged),
             Err(LoginError::Taken)
         ));
         let found = server().registration("ann", registration.commitment);
         assert_eq!(found.unwrap(), Some(registration));
     }
+}
+
+#[test]
+fn salt_for_the_contract_neither_replaces_a_user_nor_creates_one() {
+    let random = &mut StdRng::seed_from_u64(4);
+    let mut registry = Registry::new(MemoryEngine::new(), "mail");
+    let [ann, mut other] = [(); 2]
+        .map(|()| Secrets::register("mail", "ann", b"pw", None, Cost::MINIMUM, random).unwrap());
+    registry.save_for_contract("ann", &other).unwrap();
+    assert!(matches!(registry.salt("ann"), Err(LoginError::Unknown)));
+    other.salt = vec![0; 65];
+    let refused = registry.register("ann", &other);
+    assert!(matches!(refused, Err(LoginError::SaltLength(65))));
+    registry.register("ann", &ann).unwrap();
+    other.salt.pop();
+    other.commitment += other.commitment;
+    registry.save_for_contract("ann", &other).unwrap();
+    assert_eq!(registry.salt("ann").unwrap(), (ann.salt, ann.cost));
 }
 
 #[test]
@@ -310,7 +326,8 @@ fn user_names_are_unique_and_unknown_users_get_no_challenge() {
     let registration =
         Secrets::register("mail", "ann", b"secret", None, Cost::MINIMUM, random).unwrap();
     registry.register("ann", &registration).unwrap();
-    assert_eq!(registry.record("ann").unwrap().registration, registration);
+    let found = registry.registration("ann", registration.commitment);
+    assert_eq!(found.unwrap(), Some(registration));
     let again = registry.register("ann", &registration);
     assert!(matches!(again, Err(LoginError::Taken)), "{again:?}");
     let unknown = registry.challenge("ben", ACTION, SESSION, NOW);

@@ -8,7 +8,8 @@ use crate::note::{CIPHERTEXT_BYTES, Note};
 /// The public data of a transfer, from the contract's events.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Event {
-    /// Position among all transfers of the contract, counted from 0.
+    /// Position among all transfers of the contract, counted from 0. Count the events `Moved`: a transfer without new notes has no event `Made`,
+    /// so the `index` in that event is a different number.
     pub index: u64,
     /// The commitments to the two new notes.
     pub commitments: [Fr; 2],

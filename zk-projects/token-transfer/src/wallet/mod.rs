@@ -35,6 +35,8 @@
 mod event;
 mod order;
 
+use std::fmt;
+
 use ark_bn254::Fr;
 use gadgets::merkle::MerkleError;
 use gadgets::nullifier;
@@ -57,7 +59,7 @@ const RESCAN_PIECE: usize = 1024;
 const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
 
-/// An error from [`Wallet`].
+/// An error from [`Wallet`]. The messages contain no amounts, because they may be written to a log that others can read.
 #[derive(Debug, thiserror::Error)]
 pub enum WalletError {
     /// The store failed.
@@ -83,7 +85,7 @@ pub enum WalletError {
     ForeignPool,
     /// The pool is full, or the request asks for no new notes, and the amount is not the value of a note.
     #[error(
-        "without room for new notes, the pool can only pay out whole notes: withdraw exactly the value of one note, one of {values:?}"
+        "without room for new notes, the pool can only pay out whole notes: withdraw exactly the value of one note"
     )]
     NotAWholeNote {
         /// The values of the wallet's notes.
@@ -99,8 +101,16 @@ pub enum WalletError {
         "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again"
     )]
     ReplacedIsUnknown,
+    /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new transfer needs.
+    #[error(
+        "the notes of the earlier transfer are not enough, and it can still take effect: cancel it first, by replacing it with a transfer to yourself"
+    )]
+    ReplacedIsTooSmall,
+    /// A rescan has failed, so notes may be missing or already spent.
+    #[error("a rescan of the wallet has failed: open the wallet again")]
+    RescanUnfinished,
     /// The balance is too small.
-    #[error("the balance is too small: the transfer needs {needed}, the wallet has {balance}")]
+    #[error("the balance is too small for this transfer")]
     Insufficient {
         /// Amount that the transfer needs.
         needed: u128,
@@ -109,7 +119,7 @@ pub enum WalletError {
     },
     /// The balance is large enough, but the two largest notes together are not.
     #[error(
-        "the transfer needs {needed} tokens, but can spend only two notes, and the two largest have {largest} tokens together: first merge notes with a transfer to yourself"
+        "a transfer can spend only two notes, and the two largest are not enough: first merge notes with a transfer to yourself"
     )]
     Scattered {
         /// Amount that the transfer needs.
@@ -169,10 +179,16 @@ pub struct Entry {
 }
 
 /// The notes and the history of one owner, in a storage engine.
-#[derive(Debug)]
 pub struct Wallet<E> {
     engine: E,
     keys: Keys,
+}
+
+/// Does not print the engine, which contains the notes.
+impl<E> fmt::Debug for Wallet<E> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.debug_struct("Wallet").finish_non_exhaustive()
+    }
 }
 
 impl<E: Engine> Wallet<E> {
@@ -254,8 +270,13 @@ impl<E: Engine> Wallet<E> {
     ///
     /// # Errors
     ///
-    /// If the events do not lead to `root`, or the store fails.
+    /// If the events are not numbered from 0, do not lead to `root`, or the store fails. After a wrong root, balance and history are wrong
+    /// until a call with the right events succeeds.
     pub fn follow(&mut self, events: &[Event], root: Fr) -> Result<(), WalletError> {
+        let mut indexes = (0..).zip(events.iter().map(|event| event.index));
+        if let Some((expected, found)) = indexes.find(|(expected, found)| expected != found) {
+            return Err(WalletError::OutOfOrder { expected, found });
+        }
         let mut same = 0;
         let stored = self
             .engine
@@ -288,7 +309,7 @@ impl<E: Engine> Wallet<E> {
     }
 
     /// Deletes the list of notes and builds it again from the stored events. If an event cannot be read, nothing is deleted. If the store
-    /// fails later, some notes are missing until [`Self::open`] repeats the rescan.
+    /// fails later, the wallet cannot be used until [`Self::open`] or [`Self::follow`] repeats the rescan.
     ///
     /// # Errors
     ///
@@ -388,8 +409,9 @@ impl<E: Engine> Wallet<E> {
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// [`WalletError::RescanUnfinished`], or if the store fails.
     pub fn notes(&self) -> Result<Vec<OwnNote>, WalletError> {
+        self.refuse_during_rescan()?;
         let prefix = note_key(&[]);
         let mut notes = Vec::new();
         for entry in self
@@ -411,19 +433,18 @@ impl<E: Engine> Wallet<E> {
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// As [`Self::notes`].
     pub fn balance(&self) -> Result<u128, WalletError> {
-        let notes = self.notes()?;
-        let values = notes.iter().map(|note| note.note.value);
-        Ok(values.fold(0, u128::saturating_add))
+        Ok(order::sum(&self.notes()?))
     }
 
     /// Returns the transfers that changed this wallet, in the contract's order.
     ///
     /// # Errors
     ///
-    /// If the store fails.
+    /// As [`Self::notes`].
     pub fn history(&self) -> Result<Vec<Entry>, WalletError> {
+        self.refuse_during_rescan()?;
         let prefix = b"wallet/history/";
         let entries = self
             .engine
@@ -434,6 +455,13 @@ impl<E: Engine> Wallet<E> {
             entry.ok_or_else(|| StoreError::damaged(&key).into())
         });
         read.collect()
+    }
+
+    fn refuse_during_rescan(&self) -> Result<(), WalletError> {
+        match self.engine.contains(RESCAN)? {
+            true => Err(WalletError::RescanUnfinished),
+            false => Ok(()),
+        }
     }
 
     fn note(&self, store: &impl Reader, position: &[u8]) -> Result<Option<OwnNote>, WalletError> {

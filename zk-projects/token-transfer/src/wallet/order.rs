@@ -76,10 +76,12 @@ impl<E: Engine> Wallet<E> {
             .checked_add(order.amount_out)
             .ok_or(WalletError::TooLarge)?;
         let notes = self.spendable(order)?;
-        let mut chosen = choose(notes.clone(), needed.saturating_sub(order.amount_in))?;
-        if order.replaces.is_some() {
-            chosen = notes;
-        }
+        let from_notes = needed.saturating_sub(order.amount_in);
+        let chosen = match order.replaces {
+            None => choose(notes, from_notes)?,
+            Some(_) if sum(&notes) < from_notes => return Err(WalletError::ReplacedIsTooSmall),
+            Some(_) => notes,
+        };
         let spent = chosen.iter().try_fold(order.amount_in, |sum, note| {
             sum.checked_add(note.note.value)
         });
@@ -254,15 +256,17 @@ fn dummy<R: RngCore + CryptoRng>(random: &mut R) -> Input {
     }
 }
 
+/// Returns the sum of the notes' values, but at most [`u128::MAX`].
+pub(super) fn sum(notes: &[OwnNote]) -> u128 {
+    let values = notes.iter().map(|note| note.note.value);
+    values.fold(0, u128::saturating_add)
+}
+
 /// Chooses at most two notes with a sum of at least `needed`: the smallest single note that is enough, or else the two largest notes.
 fn choose(mut notes: Vec<OwnNote>, needed: u128) -> Result<Vec<OwnNote>, WalletError> {
     if needed == 0 {
         return Ok(Vec::new());
     }
-    let sum = |notes: &[OwnNote]| {
-        let values = notes.iter().map(|note| note.note.value);
-        values.fold(0, u128::saturating_add)
-    };
     let balance = sum(&notes);
     if balance < needed {
         return Err(WalletError::Insufficient { needed, balance });

@@ -210,6 +210,13 @@ fn repeated_payment_spends_the_notes_of_the_first_attempt() {
     // Without `replaces`, the wallet would now choose this note.
     execute(&mut ann, &mut ben, &deposit(300), random);
     pay.replaces = Some(withheld);
+    let larger = TransferRequest {
+        amount_out: 701,
+        recipient: [3; 20],
+        ..pay.clone()
+    };
+    let refused = ann.prepare(&larger, random);
+    assert!(matches!(refused, Err(WalletError::ReplacedIsTooSmall)));
     let repeated = execute(&mut ann, &mut ben, &pay, random).event.nullifiers;
     assert!(
         repeated
@@ -241,8 +248,8 @@ fn wallet_withdraws_only_whole_notes_from_a_full_pool() {
         ..order()
     };
     for order in [part, deposit(5)] {
-        let error = ann.prepare(&order, random).unwrap_err().to_string();
-        assert!(error.ends_with("one of [5, 7, 9]"), "{error}");
+        let error = ann.prepare(&order, random).unwrap_err();
+        assert!(matches!(error, WalletError::NotAWholeNote { values } if values == [5, 7, 9]));
     }
 }
 
@@ -255,10 +262,10 @@ fn a_transfer_spends_at_most_two_notes() {
     }
     let to_ben = |amount| payment(ben.keys().address(), amount);
     let error = ann.prepare(&to_ben(22), random).unwrap_err().to_string();
-    let expected = "the balance is too small: the transfer needs 22, the wallet has 21";
+    let expected = "the balance is too small for this transfer";
     assert_eq!(error, expected);
     let error = ann.prepare(&to_ben(17), random).unwrap_err().to_string();
-    let expected = "the transfer needs 17 tokens, but can spend only two notes, and the two largest have 16 tokens together";
+    let expected = "a transfer can spend only two notes, and the two largest are not enough";
     assert!(error.starts_with(expected), "{error}");
     let (merge, then) = (payment(ann.keys().address(), 16), to_ben(21));
     execute(&mut ann, &mut ben, &merge, random);
@@ -376,6 +383,21 @@ fn wallet_of_three(engine: &LimitedEngine) -> Wallet<LimitedEngine> {
 }
 
 #[test]
+fn wallet_does_not_print_its_notes() {
+    let ann = wallet_of_three(&LimitedEngine::new(usize::MAX));
+    assert_eq!(format!("{ann:?}"), "Wallet { .. }");
+}
+
+#[test]
+fn wallet_keeps_its_notes_if_it_is_given_only_the_new_events() {
+    let mut ann = wallet_of_three(&LimitedEngine::new(usize::MAX));
+    let next = ann.prepare(&deposit(1), &mut StdRng::seed_from_u64(12));
+    let refused = ann.follow(&[next.unwrap().event], ann.root().unwrap());
+    assert!(matches!(refused, Err(WalletError::OutOfOrder { .. })));
+    assert_eq!(ann.balance().unwrap(), 21);
+}
+
+#[test]
 fn failed_rescan_keeps_the_wallets_notes() {
     let engine = LimitedEngine::new(usize::MAX);
     let mut ann = wallet_of_three(&engine);
@@ -404,6 +426,8 @@ fn interrupted_rescan_is_repeated_when_the_wallet_opens() {
         engine.allow(cut_short);
         let outcome = ann.rescan();
         engine.allow(usize::MAX);
+        let is_refused = matches!(ann.balance(), Err(WalletError::RescanUnfinished));
+        assert_eq!(is_refused, outcome.is_err() && cut_short > 0);
         ann = Wallet::open(engine.clone(), Keys::from_seed(&[1; 32], POOL)).unwrap();
         let found = (ann.notes().unwrap(), ann.history().unwrap());
         assert!(
