@@ -34,6 +34,11 @@ pub(crate) enum Failure {
         .0.display()
     )]
     NodeDir(PathBuf),
+    #[error(
+        "the node at {addr} belongs to another cluster than the directory {}, so nothing was done: check --addr and --token-file",
+        dir.display()
+    )]
+    OtherCluster { addr: String, dir: PathBuf },
     #[error("cannot get a backup from the server at {addr}: {why}")]
     Server { addr: String, why: String },
     #[error("{} is in use by another process: stop it first, or pass the server's address with --addr", .0.display())]

@@ -196,6 +196,25 @@ fn member_is_unreachable_if_another_node_has_its_address() {
 }
 
 #[test]
+fn token_file_of_another_cluster_changes_nothing() {
+    let places = [Place::new(1), Place::new(1)];
+    let nodes = places.each_ref().map(|place| place.start(1, 1));
+    let [own, other] = &places;
+    let _ = (own.status(1), other.status(1));
+    let [own_token, token] = [own, other].map(|it| kvstore_raft::token_file(&it.data_dir(1)));
+    std::fs::copy(own_token, &token).unwrap();
+    let (addr, token) = (own.peer_addr(1).to_string(), token.to_str().unwrap());
+    let add = ["add", "2", "--peer-addr", "127.0.0.1:1"];
+    let refused = run(&[&add[..], &["--addr", &addr, "--token-file", token]].concat());
+    assert!(stderr(&refused).contains("another cluster"), "{refused:?}");
+    assert_eq!(own.status(1)["members"].as_array().unwrap().len(), 1);
+    places
+        .iter()
+        .zip(nodes)
+        .for_each(|(place, node)| place.stop(node));
+}
+
+#[test]
 fn a_backup_is_restored_as_a_new_cluster_with_all_its_data() {
     let place = Place::new(3);
     let nodes: Vec<_> = (1..=3).map(|id| place.start(id, 3)).collect();

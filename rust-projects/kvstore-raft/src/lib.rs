@@ -52,7 +52,7 @@ pub use base::token::{Token, TokenError};
 pub use bootstrap::BootstrapError;
 pub use data_dir::DataDirError;
 pub use data_dir::engines::StateError;
-pub use data_dir::open::token_file;
+pub use data_dir::open::{cluster_id, token_file};
 pub use data_dir::restore::{RecoveryReport, recover, restore};
 pub use dev::{Dev, DevError};
 pub use node::request_queue::Status;

@@ -51,6 +51,7 @@ impl Request for Resolve {
         for key in &self.keys {
             match self.commit_ts {
                 Some(commit_ts) => {
+                    let commit_ts = allowed_ts(columns, key, self.start_ts, commit_ts)?;
                     commit_key(&mut draft, key, self.start_ts, commit_ts)?;
                 }
                 None => rollback_key(&mut draft, key, self.start_ts)?,
@@ -64,13 +65,28 @@ impl Request for Resolve {
     }
 }
 
+/// Returns the timestamp at which `key` is committed. A faulty client may have committed the primary at a `commit_ts` that the lock on `key` does
+/// not allow. The key then gets the lowest timestamp that is allowed, because its lock would otherwise stay for ever.
+fn allowed_ts(
+    columns: MvccReader<'_>,
+    key: &Bytes,
+    start_ts: Timestamp,
+    commit_ts: Timestamp,
+) -> Result<Timestamp> {
+    let forbids = |lock: &Lock| lock.start_ts == start_ts && lock.min_commit_ts > commit_ts;
+    if let Some(lock) = columns.lock(key)?.filter(forbids)
+        && columns.fate(&lock.primary, start_ts)? == Some(Fate::Committed(commit_ts))
+    {
+        return Ok(lock.min_commit_ts);
+    }
+    Ok(commit_ts)
+}
+
 /// A request to resolve the locks on `keys` of a transaction that the client believes is rolled back. If a lock's primary is in the range
 /// `held`, the store checks the primary itself, and commits or rolls back the key to match. The lock stays if the primary is undecided.
 ///
 /// The locks of a transaction can name different primaries. If a client never got the reply to its first lock request and chose another primary, the
 /// first lock still names its own key as the primary. The state of that key says nothing about the transaction.
-///
-/// Refused with [`crate::Refusal::CommitTsExpired`].
 #[derive(Clone, Debug)]
 pub struct ResolveRolledBack {
     /// The keys to resolve.
@@ -100,7 +116,9 @@ impl Request for ResolveRolledBack {
                 Entry::Vacant(new) => *new.insert(fate_of(columns, &lock, &self.held)?),
             };
             match fate {
-                Some(Fate::Committed(commit_ts)) => commit_lock(&mut draft, key, &lock, commit_ts)?,
+                Some(Fate::Committed(commit_ts)) => {
+                    commit_lock(&mut draft, key, &lock, commit_ts.max(lock.min_commit_ts))?
+                }
                 Some(Fate::RolledBack) => rollback_lock(&mut draft, key, &lock)?,
                 None => {}
             }

@@ -38,6 +38,10 @@ pub trait StateEngine: Durability + Snapshots {}
 
 impl<T: Durability + Snapshots> StateEngine for T {}
 
+/// Number of bytes that even a long request may read and still count as cheap.
+const MAX_CHEAP_READ_BYTES: usize = 1 << 20;
+/// Number of bytes that the reading commands of waiting log entries may read together. Further expensive ones get an error.
+const MAX_READ_FOR_REPLIES: usize = 64 << 20;
 /// The key under which the state machine stores its own values. No user's key begins with this byte.
 pub(crate) const OWN_KEY: &[u8] = b"m";
 /// Number of the basic encoding of log entries and snapshots. Servers with different numbers cannot be members of the same cluster. Additions to the
@@ -151,6 +155,8 @@ pub struct Machine {
     /// The lowest sequence number of this server's requests for which a client may still wait.
     pub(crate) first_awaited: u64,
     pub(crate) bounds: Bounds,
+    /// Bytes that the reading commands of log entries have read, since no committed entry was left to apply.
+    read_for_replies: usize,
 }
 
 impl std::fmt::Debug for Machine {
@@ -192,6 +198,7 @@ impl Machine {
             evicted_keys: 0,
             first_awaited: 0,
             bounds: Bounds::default(),
+            read_for_replies: 0,
         })
     }
 
@@ -319,6 +326,9 @@ impl Machine {
             if bytes + backlog::work_for_items(batch.len()) + effects.read_bytes >= batch_bytes {
                 break;
             }
+        }
+        if applied == entries.len() {
+            self.read_for_replies = 0;
         }
         batch.put(OWN_KEY, self.own.encode());
         engine.submit(&batch).or_else(|error| match error {
@@ -469,10 +479,14 @@ impl Machine {
             effects.refused.extend(awaited.map(|id| id.sequence));
             return Ok(());
         }
-        let bounds = match is_limited {
+        let mut bounds = match is_limited {
             true => self.bounds.within(allowance),
             false => self.bounds,
         };
+        // Only this server executes the reading commands, so they are not part of the backlog, and need a limit of their own.
+        if self.read_for_replies >= MAX_READ_FOR_REPLIES {
+            bounds.read_by_reads = bounds.read_by_reads.min(allowance);
+        }
         let moment = self.own.moment(&self.local);
         let watched = decide::watch(request, reader, moment, bounds, |keys, context| {
             self.watches.add(entry.id.index, keys, context)
@@ -482,6 +496,7 @@ impl Machine {
             None => decide::apply(request, reader, moment, bounds, awaited.is_some(), batch)?,
         };
         effects.read_bytes += decided.read_bytes + known_work;
+        self.read_for_replies += decided.read_bytes.saturating_sub(decided.work);
         let work = decided.work + known_work;
         if work >= allowance && self.own.version > Version::V0_1 {
             if is_limited {
@@ -550,7 +565,8 @@ impl Machine {
             now,
             ..self.own.moment(&self.local)
         };
-        let allowance = backlog::allowance(request.iter().flatten().map(Bytes::len).sum());
+        let request_bytes = request.iter().flatten().map(Bytes::len).sum();
+        let allowance = backlog::allowance(request_bytes).min(MAX_CHEAP_READ_BYTES);
         let bounds = self.bounds.within(allowance);
         let decided = decide::read(request, self.engine.latest(), moment, bounds)?;
         Ok((decided.read_bytes <= allowance).then_some(decided))

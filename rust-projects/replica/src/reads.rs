@@ -11,7 +11,7 @@
 //!
 //! A read that arrives while a question is open waits for the next question, because the answer may be older than the read. If an answer is
 //! late, the server asks again, but still uses the late answer.
-//! [`Replica::read_stale`] does not wait.
+//! A stale read does not ask the leader. If it is expensive, it pauses like the other reads.
 //!
 //! A read uses the current time, which is later than the time of the last applied entry. If it finds a key that has expired in between, it waits
 //! for an entry with a later time. Otherwise a server whose clock is slightly behind, or an entry that is not committed yet, could still see the key.
@@ -41,6 +41,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(2);
 enum Question {
     /// Executes a request that only reads.
     Request(Request),
+    /// Executes an expensive stale read.
+    Stale(Request),
     /// Asks whether this server is still the leader in this term.
     Lead(Term),
 }
@@ -131,7 +133,8 @@ impl Reads {
         if let Some(began) = self.full_step.take()
             && now >= began + SLOW_STEP
         {
-            self.paused_until = Some(now + MAX_PAUSE.min(now - began));
+            let until = now + MAX_PAUSE.min(now - began);
+            self.paused_until = self.paused_until.max(Some(until));
         }
     }
 
@@ -156,14 +159,46 @@ impl Replica {
     }
 
     fn wait(&mut self, client: Client, question: Question) {
-        self.reads.waiting.push(Waiting {
+        let waiting = self.waiting(client, question);
+        self.reads.waiting.push(waiting);
+    }
+
+    fn waiting(&self, client: Client, question: Question) -> Waiting {
+        Waiting {
             client,
+            is_expensive: matches!(question, Question::Stale(_)),
             question,
             first_id: self.reads.last_id + 1,
             given_up: self.now.time + self.settings.give_up,
             executed_ms: None,
-            is_expensive: false,
-        });
+        }
+    }
+
+    /// Answers no expensive read before the time `until`, for example because the replies to earlier ones still take too much memory.
+    pub fn pause_expensive_reads(&mut self, until: Time) {
+        self.reads.paused_until = self.reads.paused_until.max(Some(until));
+    }
+
+    /// Like [`Self::read_stale`], but returns `None` if the request is expensive. Pass it to [`Self::queue_stale_read`] then.
+    ///
+    /// # Errors
+    /// After a [`MachineError`], this server must stop.
+    pub fn read_stale_if_cheap(
+        &self,
+        request: &Request,
+    ) -> Result<Option<Vec<Reply>>, MachineError> {
+        // Queued reads wait until the server knows the time.
+        let Some(now) = self.time() else {
+            return self.read_stale(request).map(Some);
+        };
+        let decided = self.machine.read_if_cheap(request, now)?;
+        Ok(decided.map(|decided| decided.replies))
+    }
+
+    /// Queues an expensive stale read. A later step answers it as [`Self::read_stale`] does.
+    pub fn queue_stale_read(&mut self, client: Client, request: Request) {
+        let waiting = self.waiting(client, Question::Stale(request));
+        self.reads.ready.push((0, waiting));
     }
 
     /// Executes a request that only reads, at once and without asking the leader. The replies show the state that this server has applied, which may
@@ -223,7 +258,7 @@ impl Replica {
                 answers.push((waiting.client, refusal.clone()));
                 false
             }
-            Question::Lead(_) | Question::Request(_) => true,
+            Question::Lead(_) | Question::Request(_) | Question::Stale(_) => true,
         };
         let reads = &mut self.reads;
         reads.waiting.retain(&mut is_kept);
@@ -268,6 +303,11 @@ impl Replica {
                     }
                     Answer::Replies(decided.replies)
                 }
+                Question::Stale(ref request) => {
+                    let decided = self.machine.read(request, now)?;
+                    read_bytes.update(|before| before + decided.read_bytes);
+                    Answer::Replies(decided.replies)
+                }
                 // The server is the leader in this `term`: `refuse_to_lead` has removed the questions about other terms.
                 Question::Lead(term) => Answer::Leads(Lead {
                     term,
@@ -293,7 +333,11 @@ impl Replica {
         let mut give_up = |waiting: &Waiting| {
             let is_old = waiting.given_up <= now;
             if is_old {
-                answers.push((waiting.client, Answer::NoLeader));
+                let answer = match waiting.question {
+                    Question::Stale(_) => Answer::Refused(Refused::Busy),
+                    Question::Request(_) | Question::Lead(_) => Answer::NoLeader,
+                };
+                answers.push((waiting.client, answer));
             }
             !is_old
         };

@@ -28,8 +28,8 @@ const LINGER_BYTES: u64 = 16 << 20;
 const BUSY_BUFFER_BYTES: usize = 2 << 20;
 /// Maximum number of bytes to parse in one call of the handler. The handler cannot limit this itself, because it does not see blank lines or padding.
 const MAX_PARSED_BYTES: usize = 4 << 20;
-/// Number of bytes that an empty request counts as, in addition to its length.
-const EMPTY_REQUEST_BYTES: usize = 256;
+/// Number of bytes that an empty request counts as, in addition to its length. One call then skips at most 1024 of them.
+const EMPTY_REQUEST_BYTES: usize = 4096;
 /// Time that a request may take on average. The time above it is *excess time*.
 const TIME_PER_REQUEST: Duration = Duration::from_millis(1);
 /// The duration of each call of the handler, divided by this number, always counts as excess time. Otherwise, the unused time of many tiny

@@ -16,8 +16,10 @@ use crate::coarse_time;
 
 /// Waiting time after which a request is late.
 pub const MAX_WAIT: Duration = Duration::from_secs(5);
-/// Duration from which a burst is slow.
-pub const SLOW_BURST: Duration = Duration::from_millis(2);
+/// Duration from which a burst is slow. Shorter bursts of 10,000 connections take less than [`MAX_WAIT`] together.
+pub const SLOW_BURST: Duration = Duration::from_micros(400);
+/// Waiting time from which the queue stays in use without a slow burst.
+const LONG_WAIT: Duration = Duration::from_millis(100);
 /// Time after which a burst of late requests ends. Thousands of connections may wait behind it.
 pub const LATE_BURST_TIME: Duration = Duration::from_micros(500);
 
@@ -46,13 +48,23 @@ impl Queue {
 
     /// Waits for the turn of this connection.
     pub async fn wait(&self) -> Option<SemaphorePermit<'_>> {
-        self.turn.acquire().await.ok()
+        let began = coarse_time();
+        let turn = self.turn.acquire().await.ok();
+        // The queue moves by one connection in each round of the scheduler. Connections that bypass it would make these rounds long.
+        if coarse_time() - began >= LONG_WAIT {
+            self.use_for(LONG_WAIT);
+        }
+        turn
+    }
+
+    fn use_for(&self, duration: Duration) {
+        let until_us = (coarse_time() + duration).as_micros() as u64;
+        self.used_until_us.fetch_max(until_us, Ordering::Relaxed);
     }
 
     /// Lets the other connections enter the queue after a slow burst that took `duration`. `turn` is the result of [`Queue::wait`], if any.
     pub async fn admit_others(&self, turn: Option<SemaphorePermit<'_>>, duration: Duration) {
-        let until_us = (coarse_time() + duration).as_micros() as u64;
-        self.used_until_us.fetch_max(until_us, Ordering::Relaxed);
+        self.use_for(duration);
         let _turn = turn.or_else(|| self.turn.try_acquire().ok());
         tokio::task::yield_now().await;
     }

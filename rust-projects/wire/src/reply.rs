@@ -165,6 +165,8 @@ pub(crate) fn put_number(out: &mut Vec<u8>, kind: u8, number: impl itoa::Integer
 /// Appends a byte string with its length.
 pub(crate) fn put_bulk(out: &mut Vec<u8>, bytes: &[u8]) {
     put_number(out, b'$', bytes.len());
+    // Without this, the line break would double the buffer of a large value.
+    out.reserve(bytes.len() + 2);
     out.extend_from_slice(bytes);
     out.extend_from_slice(b"\r\n");
 }

@@ -428,7 +428,10 @@ mod tests {
         service.own_records = Registry::new(empty, SERVICE);
         service.records = Registry::new(Box::new(LimitedEngine::new(1)), SERVICE);
         let salt = salt.expect("readable").expect("stored");
-        service.records.save_for_contract("ann", &salt).expect("one write");
+        service
+            .records
+            .save_for_contract("ann", &salt)
+            .expect("one write");
         let login = service.login(&credentials, "log in");
         login.expect("the store has the salt");
         service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);

@@ -60,7 +60,9 @@ pub enum LoginError {
     #[error("the challenge has expired: ask for a new one")]
     Expired,
     /// The challenge is valid for too long, or is for another registry or session.
-    #[error("the challenge is for another registry or session, or is valid for too long: ask for a new one")]
+    #[error(
+        "the challenge is for another registry or session, or is valid for too long: ask for a new one"
+    )]
     Foreign,
     /// The proof is not valid.
     #[error("the login was refused: {0}")]

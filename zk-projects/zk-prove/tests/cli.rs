@@ -319,11 +319,17 @@ fn tokens_are_minted_sent_and_withdrawn() {
     let send = format!("token send --wallet alice --to {}", address.trim());
     let sent = command_in(at, &send).env("ZK_PROVE_AMOUNT", "300").output();
     let said = String::from_utf8(sent.unwrap().stdout).unwrap();
-    assert!(said.starts_with("sent to") && !said.contains("balance"), "{said}");
+    assert!(
+        said.starts_with("sent to") && !said.contains("balance"),
+        "{said}"
+    );
     assert!(!ends_with(1, at, &format!("{send} 701")).contains("70"));
     let log = fs::File::create(at.join("log")).unwrap();
-    log.set_permissions(fs::Permissions::from_mode(0o644)).unwrap();
-    let exposed = command_in(at, "token balance --wallet alice").stdout(log).output();
+    log.set_permissions(fs::Permissions::from_mode(0o644))
+        .unwrap();
+    let exposed = command_in(at, "token balance --wallet alice")
+        .stdout(log)
+        .output();
     assert_eq!(exposed.unwrap().status.code(), Some(1));
     assert_eq!(fs::read(at.join("log")).unwrap(), b"");
     ends_with(2, at, "token send --wallet alice --to bob 1");

@@ -159,6 +159,20 @@ impl Target {
         Ok(Operator::new(self.addr.clone(), token, credentials)
             .allow_old_nodes(self.allow_old_nodes))
     }
+
+    /// Like [`Self::operator`], but refuses a node of another cluster if the token file is in a data directory. Several clusters of one user
+    /// may have the same token.
+    async fn checked_operator(&self) -> Result<Operator, Failure> {
+        let operator = self.operator()?;
+        if let Some(dir) = self.token_file.as_deref().and_then(Path::parent)
+            && let Some(cluster) = kvstore_raft::cluster_id(dir)
+            && operator.status().await?.cluster != cluster[..]
+        {
+            let (addr, dir) = (self.addr.clone(), dir.to_owned());
+            return Err(Failure::OtherCluster { addr, dir });
+        }
+        Ok(operator)
+    }
 }
 
 pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
@@ -182,7 +196,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             print(&report::RecoveryReport::new(data_dir, &forced), json)
         }
         Verb::Backup { file, target } => {
-            let operator = target.operator()?;
+            let operator = runtime.block_on(target.checked_operator())?;
             print(&runtime.block_on(backup::backup(&operator, file))?, json)
         }
         Verb::Status { target } => {
@@ -222,7 +236,7 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
 }
 
 async fn order(target: &Target, order: Order, done: String, json: bool) -> Result<(), Failure> {
-    target.operator()?.order(order).await?;
+    target.checked_operator().await?.order(order).await?;
     print(&report::Done { done }, json)
 }
 

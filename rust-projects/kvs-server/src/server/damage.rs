@@ -28,7 +28,8 @@ pub(super) fn ignores_values(args: &[Bytes]) -> bool {
 
 impl Reader for DamagedAsEmpty<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
-        match self.0.get(key) {
+        // Read again after an error. If an intact large value counted as empty, its parts would never be removed.
+        match self.0.get(key).or_else(|_| self.0.get(key)) {
             Err(error) if error.is_damage() && Database::of_value_key(key).is_some() => {
                 Ok(Some(keyspace::encode(b"", None)))
             }

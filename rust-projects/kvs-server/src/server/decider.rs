@@ -26,6 +26,9 @@ use super::config::Config;
 use super::damage::{DamagedAsEmpty, ignores_values};
 use super::pending::{Pending, View};
 
+/// Number of evicted keys after which other clients get their turn. Later requests continue the eviction, and cannot add data until it ends.
+const MAX_EVICTED_AT_ONCE: u64 = 100_000;
+
 /// Executes the commands of all connections, one after another.
 pub(crate) struct Executor {
     engine: Arc<dyn Durability>,
@@ -259,7 +262,8 @@ impl Pipeline<'_> {
             read_bytes: &self.read_bytes,
         };
         let view = DamagedAsEmpty(&view);
-        loop {
+        let mut total = 0;
+        while total < MAX_EVICTED_AT_ONCE {
             let eviction = state.local.plan_eviction(&view, self.now)?;
             let mut batch = Batch::new();
             let evicted = eviction.apply(&view, &mut batch)?;
@@ -273,7 +277,9 @@ impl Pipeline<'_> {
             if !eviction.is_full {
                 return Ok(false);
             }
+            total += evicted;
         }
+        Ok(true)
     }
 
     pub(crate) fn time(&mut self) -> &mut ClockUpdater {

@@ -21,6 +21,7 @@ use std::time::Duration;
 use rustix::net::sockopt;
 use tokio::io::{AsyncRead, AsyncWrite, Interest, ReadBuf};
 use tokio::net::TcpStream;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{self, Instant, Sleep};
 
 use crate::base::handshake::LogRateLimiter;
@@ -35,6 +36,9 @@ const SMALL_BUFFER_BYTES: usize = 32 << 10;
 /// Maximum length of the first TLS message of a member.
 const PEEK_BYTES: usize = 1024;
 
+/// Maximum number of long reads of one connection that run, or wait for those of other connections.
+const MAX_LONG_READS: usize = 8;
+
 tokio::task_local! {
     /// The connection whose request the current task executes.
     static CURRENT: Arc<Connection>;
@@ -44,6 +48,12 @@ tokio::task_local! {
 pub(crate) fn client_has_gone() -> bool {
     let is_closed = CURRENT.try_with(|connection| connection.is_closed.load(Ordering::Relaxed));
     is_closed.unwrap_or(false)
+}
+
+/// Waits until few enough long reads of the current task's connection run or wait, so that they do not fill the queue of all connections.
+pub(crate) async fn long_read_of_connection() -> Option<OwnedSemaphorePermit> {
+    let places = CURRENT.try_with(|connection| Arc::clone(&connection.long_reads));
+    places.ok()?.acquire_owned().await.ok()
 }
 
 /// Locks a mutex, even after a panic of another thread: no code that can panic holds a lock of this module.
@@ -133,6 +143,7 @@ impl Table {
             table: Arc::clone(self),
             from,
             opened: now,
+            long_reads: Arc::new(Semaphore::new(MAX_LONG_READS)),
             is_admitted: AtomicBool::new(false),
             knows_token: AtomicBool::new(false),
             is_closed: AtomicBool::new(false),
@@ -201,6 +212,7 @@ pub(crate) struct Connection {
     buffer_bytes: AtomicUsize,
     /// Bytes of this connection's [`Reservation`]s.
     memory: AtomicUsize,
+    long_reads: Arc<Semaphore>,
     /// The stream, and the task that waits for it; `None` once the connection is closed.
     stream: Mutex<Option<(TcpStream, Waker)>>,
 }

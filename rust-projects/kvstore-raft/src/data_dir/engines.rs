@@ -117,7 +117,7 @@ impl StateDirs {
         // engines are deleted.
         files.sync_dir(dir)?;
         let engine = match LogEngine::open(&dir.join(name(number)), options.clone()) {
-            Err(damage @ storage::Error::Corrupt { .. }) => Err(damage),
+            Err(damage) if damage.is_damage() => Err(damage),
             opened => Ok(opened?),
         };
         for other in 0.. {

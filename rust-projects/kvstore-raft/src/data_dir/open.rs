@@ -24,6 +24,12 @@ pub fn token_file(dir: &Path) -> PathBuf {
     dir.join("TOKEN")
 }
 
+/// Returns the id of the cluster to which the data directory `dir` belongs, or `None` if it has no readable id.
+#[must_use]
+pub fn cluster_id(dir: &Path) -> Option<[u8; 16]> {
+    Some(Identity::read(dir).ok()??.cluster?.to_be_bytes())
+}
+
 /// Creates a random token.
 pub(crate) fn new_token() -> Result<Token, DataDirError> {
     random().map(Token::of).map_err(DataDirError::Random)

@@ -34,6 +34,18 @@ const CLIENTS: Limit = Limit {
     count: 16_384,
     bytes: 256 << 20,
 };
+/// Limits on the large changes of TiKV clients, which are a part of [`CLIENTS`]. They leave room for other requests, there and in the log.
+const LARGE_CHANGES: Limit = Limit {
+    count: 4096,
+    bytes: 32 << 20,
+};
+/// The same for their small changes, which must not wait behind the large ones.
+const SMALL_CHANGES: Limit = Limit {
+    count: 8192,
+    bytes: 8 << 20,
+};
+/// Size in bytes from which a change is large.
+const LARGE_CHANGE_BYTES: usize = 4 << 10;
 /// Limit on the unanswered questions of one kind. A question stays in its queue when its client disconnects, so the number of connections does not
 /// limit them. Further questions wait outside the queue.
 const QUESTIONS: Limit = Limit {
@@ -191,7 +203,7 @@ pub(crate) struct Report {
 }
 
 /// The statistics of a node's Redis data.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct DataStatus {
     pub(crate) summary: commands::Result<commands::keyspace::Summary>,
     /// Number of keys that the node has evicted since its start.
@@ -253,6 +265,11 @@ impl ResponseSender {
         }
         self.tell(Answer::Refused(Refused::Busy));
         None
+    }
+
+    /// Returns the connection of the Redis client that waits for the response.
+    pub(crate) fn client(&self) -> Option<&Arc<Client>> {
+        self.client.as_ref()
     }
 
     pub(crate) fn tell(self, answer: Answer) {
@@ -375,6 +392,8 @@ impl Drop for RequestReceiver {
 pub(crate) struct NodeHandle {
     waiting: Arc<Waiting>,
     clients: Quota,
+    large_changes: Quota,
+    small_changes: Quota,
     peers: Quota,
     /// The quota for questions about leadership.
     leads: Quota,
@@ -403,6 +422,11 @@ impl NodeHandle {
         let inbox = Self {
             waiting: Arc::clone(&waiting),
             clients: Quota::new(clients),
+            large_changes: Quota::new(Limit {
+                bytes: LARGE_CHANGES.bytes.min(clients.bytes / 2),
+                ..LARGE_CHANGES
+            }),
+            small_changes: Quota::new(SMALL_CHANGES),
             peers: Quota::new(peers),
             leads: Quota::new(QUESTIONS),
             questions: Quota::new(QUESTIONS),
@@ -514,9 +538,14 @@ impl NodeHandle {
         answer
     }
 
-    /// Takes a part of the clients' quota for a request with a size of `bytes`. Waits until enough is left.
-    pub(crate) async fn room(&self, bytes: usize) -> Permit {
-        self.clients.enter(bytes).await
+    /// Takes a part of the clients' quota for a change with a size of `bytes`. Waits until enough is left.
+    pub(crate) async fn room(&self, bytes: usize) -> [Permit; 2] {
+        // Wait for the smaller quota first. While a change waits for the clients' quota, all Redis requests are refused.
+        let changes = match bytes >= LARGE_CHANGE_BYTES {
+            true => &self.large_changes,
+            false => &self.small_changes,
+        };
+        [changes.enter(bytes).await, self.clients.enter(bytes).await]
     }
 
     /// Asks whether this node leads. If it does, the answer contains the applied state.
@@ -814,5 +843,21 @@ mod tests {
         assert_eq!(size(&get(10)), 13 + 2 * ARGUMENT_OVERHEAD_BYTES);
         let empty = vec![vec![Bytes::new(); 1000]];
         assert!(size(&empty) > 10_000);
+    }
+
+    #[tokio::test]
+    async fn waiting_large_changes_leave_room_for_other_requests() {
+        let (inbox, _incoming) = NodeHandle::new();
+        let mut changes: Vec<_> = (0..300).map(|_| Box::pin(inbox.room(1 << 20))).collect();
+        let (mut places, mut context) = (
+            Vec::new(),
+            std::task::Context::from_waker(std::task::Waker::noop()),
+        );
+        for change in &mut changes {
+            let mut change = tokio::task::unconstrained(change);
+            places.push(std::pin::Pin::new(&mut change).poll(&mut context));
+        }
+        assert_eq!(places.iter().filter(|place| place.is_ready()).count(), 32);
+        assert!(inbox.clients().try_enter(100).is_some());
     }
 }

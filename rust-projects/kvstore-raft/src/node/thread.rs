@@ -44,6 +44,8 @@ const MAX_WAIT: Duration = Duration::from_millis(100);
 const MAX_STALE_READ_WAIT: Duration = Duration::from_secs(5);
 /// Time for which writes to the log wait for disk space, which a purge may free. Then the replica restarts without them.
 const MAX_UNWRITTEN_TIME: Duration = Duration::from_secs(2);
+/// Time for which expensive reads pause each time that the node finds the clients' memory budget exceeded.
+const MEMORY_PAUSE: Duration = Duration::from_millis(10);
 /// The node warns if its disk has room for less than this number of bytes.
 const LITTLE_ROOM: u64 = 1 << 20;
 
@@ -95,7 +97,7 @@ impl NodeError {
                 },
                 _ => return false,
             };
-        matches!(error, storage::Error::Corrupt { .. })
+        error.is_damage()
     }
 }
 
@@ -136,6 +138,10 @@ pub(crate) struct Node {
     stop: Option<Stop>,
     /// The last entry that was applied before a repair. The repaired state may be older.
     applied_before_repair: Index,
+    /// A connection of a Redis client, through which the node sees whether the replies exceed the memory budget.
+    budget: Option<Arc<resp_server::Client>>,
+    /// The last result of [`Node::data_status`], with its time and the last applied entry at that time.
+    data_status: Option<(Instant, Index, DataStatus)>,
 }
 
 /// Starts the thread that executes scripts, so that they do not delay heartbeats and reads. It ends when the returned sender is dropped.
@@ -187,6 +193,8 @@ impl Node {
             actions: Vec::new(),
             stop: None,
             applied_before_repair: 0,
+            budget: None,
+            data_status: None,
         };
         let registry = Arc::clone(node.replica.machine().registry());
         node.peers.learn(&registry);
@@ -337,7 +345,7 @@ impl Node {
         Ok(())
     }
 
-    /// Answers a stale read at once. If clients may have seen a newer state before a repair, asks the leader as for other reads.
+    /// Answers a stale read, at once unless it is expensive. If clients may have seen a newer state before a repair, asks the leader as for other reads.
     fn read_stale(&mut self, request: Request, answer: ResponseSender) -> Result<(), NodeError> {
         let Some(answer) = answer.refuse_after(MAX_STALE_READ_WAIT) else {
             return Ok(());
@@ -346,7 +354,13 @@ impl Node {
             let client = self.client(answer, None);
             return self.step(Event::Read(vec![(client, request)]));
         }
-        answer.tell(Answer::Replies(self.replica.read_stale(&request)?));
+        match self.replica.read_stale_if_cheap(&request)? {
+            Some(replies) => answer.tell(Answer::Replies(replies)),
+            None => {
+                let client = self.client(answer, None);
+                self.replica.queue_stale_read(client, request);
+            }
+        }
         Ok(())
     }
 
@@ -366,6 +380,9 @@ impl Node {
     }
 
     fn client(&mut self, asker: ResponseSender, proposed: Option<Instant>) -> Client {
+        if self.budget.is_none() {
+            self.budget = asker.client().cloned();
+        }
         self.last_client += 1;
         let waiting = Waiting { asker, proposed };
         self.clients.insert(self.last_client, waiting);
@@ -384,6 +401,13 @@ impl Node {
         let now = self.now();
         for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
             self.replica.observe(peer, arrived - self.started, hint);
+        }
+        if self
+            .budget
+            .as_ref()
+            .is_some_and(|client| client.is_budget_exceeded())
+        {
+            self.replica.pause_expensive_reads(now.time + MEMORY_PAUSE);
         }
         let mut actions = self.replica.step(now, event)?;
         if let Some(job) = self.replica.take_job() {
@@ -606,12 +630,22 @@ impl Node {
         }
     }
 
-    fn data_status(&self) -> DataStatus {
+    /// Returns the figures for INFO. Computing them can take milliseconds, so a flood of requests shares one result until the data changes.
+    fn data_status(&mut self) -> DataStatus {
         let machine = self.replica.machine();
-        DataStatus {
+        let applied = machine.applied().index;
+        if let Some((at, index, status)) = &self.data_status
+            && *index == applied
+            && at.elapsed() < MAX_WAIT
+        {
+            return status.clone();
+        }
+        let status = DataStatus {
             summary: commands::keyspace::Summary::read(machine.engine().latest(), machine.time()),
             evicted_keys: machine.evicted_keys(),
-        }
+        };
+        self.data_status = Some((Instant::now(), applied, status.clone()));
+        status
     }
 
     fn report(&self) -> Report {

@@ -55,6 +55,31 @@ fn requests_are_refused_at_the_uncommitted_bytes_limit() {
 }
 
 #[test]
+fn expensive_reads_of_waiting_transactions_are_limited_together() {
+    let mut cluster = Cluster::new(|_| {});
+    let leader = cluster.leader();
+    cluster.write(leader, "SETRANGE large 70000000 x");
+    cluster.pass(1000);
+    let transaction = [request("INCR count"), request("GET large")].concat();
+    let mut lengths = |clients: std::ops::Range<Client>| -> Vec<_> {
+        let writes = clients.clone().map(|client| (client, transaction.clone()));
+        cluster.step(leader, Event::Write(writes.collect()));
+        cluster.pass(1000);
+        let length = |answer| match answer {
+            Some(Answer::Replies(mut replies)) => match replies.pop() {
+                Some(Reply::Bulk(value)) => value.len(),
+                _ => 0,
+            },
+            other => panic!("{other:?}"),
+        };
+        clients.map(|id| length(cluster.answer(id))).collect()
+    };
+    assert_eq!(lengths(1000..1003), [70_000_001, 0, 0]);
+    assert_eq!(lengths(1003..1004), [70_000_001]);
+    assert_count(&mut cluster, "4");
+}
+
+#[test]
 fn requests_are_refused_at_the_unapplied_entries_limit() {
     let mut cluster = Cluster::new(|settings| settings.max_unapplied_entries = 3);
     let leader = cluster.leader();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use replica::Answer;
 use wire::Reply;
 
-use crate::support::{Cluster, one};
+use crate::support::{Cluster, one, request};
 
 #[test]
 fn isolated_follower_answers_stale_but_not_linearizable_reads() {
@@ -40,6 +40,30 @@ fn isolated_follower_answers_stale_but_not_linearizable_reads() {
         "the linearizable read must return the new value"
     );
     assert_eq!(cluster.read_stale(follower, "GET key"), Reply::bulk("new"));
+}
+
+#[test]
+fn expensive_stale_read_waits_for_the_end_of_a_pause() {
+    let mut cluster = Cluster::new(|_| {});
+    let (leader, follower) = (cluster.leader(), cluster.follower());
+    cluster.write(leader, "SET key value");
+    cluster.pass(500);
+    cluster.cut_off.insert(follower);
+    let until = cluster.now.time + Duration::from_millis(200);
+    let server = cluster.servers.get_mut(&follower).unwrap();
+    server.pause_expensive_reads(until);
+    let cheap = server.read_stale_if_cheap(&request("GET key")).unwrap();
+    assert_eq!(cheap, Some(vec![Reply::bulk("value")]));
+    assert_eq!(
+        server.read_stale_if_cheap(&request("KEYS *")).unwrap(),
+        None
+    );
+    server.queue_stale_read(1000, request("KEYS *"));
+    cluster.pass(100);
+    assert_eq!(cluster.answer(1000), None);
+    cluster.pass(200);
+    let keys = Reply::Array(vec![Reply::bulk("key")]);
+    assert_eq!(cluster.answer(1000), Some(one(keys)));
 }
 
 #[test]

@@ -46,7 +46,7 @@ impl PartialDir {
     /// Creates the temporary directory for `target`, which must be empty or not exist. Only its owner gets access.
     ///
     /// # Errors
-    /// The target is not empty or is in use; the temporary directory exists; I/O errors.
+    /// The target is not empty, is in use or belongs to another user; the temporary directory exists; I/O errors.
     pub fn create(target: &Path) -> Result<Self> {
         let target =
             std::path::absolute(target).map_err(|source| Error::io("find", target, source))?;
@@ -60,6 +60,8 @@ impl PartialDir {
             return Err(Error::io("create", &path, io::Error::other(why)));
         }
         if exists {
+            // Its owner could replace the temporary directory by a link.
+            RealFs.create_own_dir(&target)?;
             require_empty(&target)?;
             restrict_to_owner(&target)?;
         }
@@ -118,7 +120,7 @@ fn names(dir: &Path) -> Result<Vec<PathBuf>> {
     Ok(names)
 }
 
-/// Keeps other users from replacing the files in `dir`. Does nothing for a mount point of another user, who decides on access, or on a file
+/// Keeps other users from replacing the files in `dir`. Does nothing for a mount point of root, who decides on access, or on a file
 /// system without permissions.
 fn restrict_to_owner(dir: &Path) -> Result<()> {
     use io::ErrorKind::{PermissionDenied, Unsupported};

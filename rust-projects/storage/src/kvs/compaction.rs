@@ -142,11 +142,8 @@ impl EngineInner {
             return copied.map(|_| None);
         }
         if let Some(mut output) = output {
-            let segment = output.finish().map_err(|error| match error {
-                Error::DiskFull { .. } => error,
-                // After a failed sync the content of the disk is unknown; refuse all further writes.
-                error => self.poison(&error),
-            })?;
+            // An error does no harm here, even of a sync: the file still has its temporary name, and is not used.
+            let segment = output.finish()?;
             // If the renaming fails, refuse all further writes, even if the disk is only full. The file may have its
             // new name already: after a restart, its old values would bring back keys that were deleted in the
             // meantime.

@@ -256,7 +256,7 @@ fn read_block(file: &dyn File, block: &mut [u8], offset: u64) -> Result<bool> {
     }
 }
 
-fn read_hint(files: &dyn FileSystem, segment: &Path) -> Result<Option<Vec<u8>>> {
+pub(super) fn read_hint(files: &dyn FileSystem, segment: &Path) -> Result<Option<Vec<u8>>> {
     let path = hint_path(segment);
     let exists = files.exists(&path)?;
     // A hint file that the disk cannot read is treated like a damaged hint file.

@@ -119,12 +119,19 @@ impl Output {
     /// Completes the segment and makes it durable, with a hint file if the disk-space reserve is still allocated. The
     /// caller must then call [`Output::give_name`].
     pub(super) fn finish(&mut self) -> Result<Segment> {
-        self.try_finish().inspect_err(|_| {
-            let _ = self.files.remove(&temporary_path(&self.path));
-        })
+        let finished = self.seal().and_then(|segment| self.add_hint(segment));
+        finished.inspect_err(|_| self.remove_file())
     }
 
-    fn try_finish(&mut self) -> Result<Segment> {
+    /// Completes the segment, and lets it replace the segment with the same number. Keeps the old hint file until
+    /// then, because a repair that is interrupted needs it again.
+    pub(super) fn replace_old(mut self) -> Result<()> {
+        let segment = self.seal().inspect_err(|_| self.remove_file())?;
+        self.give_name()?;
+        self.add_hint(segment).map(drop)
+    }
+
+    fn seal(&mut self) -> Result<Segment> {
         self.end_frame()?;
         let file = Arc::clone(&self.file);
         let segment = Segment::new(
@@ -138,6 +145,10 @@ impl Output {
         // Keys may have been overwritten or deleted since the space for their records was allocated.
         segment.allocated.store(self.capacity, Ordering::Relaxed);
         segment.free_unused_space();
+        Ok(segment)
+    }
+
+    fn add_hint(&self, segment: Segment) -> Result<Segment> {
         // This also checks that the whole segment can be read, before compaction removes the segments from which its
         // records were copied.
         let hinted = write_hint(&*self.files, &segment, &self.reserve)?;
@@ -148,13 +159,17 @@ impl Output {
 
     /// Gives the finished segment its final name, durably. After an error, the segment may or may not exist at the next
     /// open.
-    pub(super) fn give_name(self) -> Result<()> {
+    pub(super) fn give_name(&self) -> Result<()> {
         self.files.rename(&temporary_path(&self.path), &self.path)?;
         self.files.sync_dir(&self.dir)
     }
 
     /// Cancels the output and removes its file.
     pub(super) fn abandon(self) {
+        self.remove_file();
+    }
+
+    fn remove_file(&self) {
         let _ = self.files.remove(&temporary_path(&self.path));
     }
 }

@@ -15,8 +15,8 @@
 //!
 //! # Limits
 //!
-//! A frame contains a batch, or some hundred records after compaction, under one checksum: one flipped bit loses all of
-//! them. Keys that a lost batch set or deleted show their older values again, if these are still on disk.
+//! A frame contains a batch under one checksum: one flipped bit loses the whole batch. After compaction, a frame contains
+//! some hundred records, of which the hint file saves all but the damaged values. Keys that a lost batch set or deleted show their older values again, if these are still on disk.
 //!
 //! # How it works
 //!
@@ -30,8 +30,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use super::format::{Change, Header, Record, SegmentKind};
-use super::hint::hint_path;
-use super::inspect::{Fate, Inspection, inspect, read_readable};
+use super::hint::{Hint, hint_path};
+use super::index::Version;
+use super::inspect::{Fate, Inspection, inspect, read_hint, read_readable};
 use super::output::Output;
 use super::reserve::Reserve;
 use super::segment::{self, Segment};
@@ -264,6 +265,16 @@ impl Repairer<'_> {
     fn rebuild(&mut self, path: &Path, header: Header, until: u64) -> Result<()> {
         let kept = self.damaged_path(path)?;
         let (bytes, _) = read_readable(&**self.files, path)?;
+        // A batch must stay whole or be lost whole, so only a compacted segment is read record by record.
+        let hint = match header.kind {
+            SegmentKind::Compacted => read_hint(&**self.files, path)?,
+            SegmentKind::Log => None,
+        };
+        let hint = hint.and_then(|hint| Hint::decode(hint, &header, bytes.len() as u64));
+        let salvage = |push: &mut dyn FnMut(&Record<'_>) -> Result<()>| match &hint {
+            Some(hint) => salvage_listed(&bytes, hint, push),
+            None => salvage_frames(&bytes, &header, until, push),
+        };
         let records = match self.entropy {
             Some(entropy) => {
                 let (files, id) = (self.files, header.id);
@@ -271,13 +282,11 @@ impl Repairer<'_> {
                 let reserve = Reserve::open(files, self.dir, 0);
                 let mut output =
                     Output::create(files, &reserve, self.dir, id, entropy, bytes.len() as u64)?;
-                let push = |record: &Record<'_>| output.push(record).map(|_| ());
-                let salvaged = salvage(&bytes, &header, until, push)
+                let salvaged = salvage(&mut |record| output.push(record).map(|_| ()))
                     .and_then(|records| self.keep(path, &kept).map(|()| records));
                 match salvaged {
                     Ok(records) => {
-                        output.finish()?;
-                        output.give_name()?;
+                        output.replace_old()?;
                         records
                     }
                     Err(error) => {
@@ -286,7 +295,7 @@ impl Repairer<'_> {
                     }
                 }
             }
-            None => salvage(&bytes, &header, until, |_| Ok(()))?,
+            None => salvage(&mut |_| Ok(()))?,
         };
         self.actions.push(Action::Rebuilt {
             path: path.to_owned(),
@@ -337,9 +346,39 @@ impl Repairer<'_> {
     }
 }
 
+/// Calls `push` for each record that `hint` lists, except for damaged values. Returns the number of these records.
+fn salvage_listed(
+    bytes: &[u8],
+    hint: &Hint,
+    mut push: impl FnMut(&Record<'_>) -> Result<()>,
+) -> Result<u64> {
+    let of_keys = hint.records().filter_map(|listed| {
+        let (key, Version { seq, offset, .. }) = (listed.key, listed.version);
+        let change = match listed.version.value_len() {
+            None => Change::Delete { key },
+            Some(len) => {
+                let value = bytes.get(offset as usize..)?.get(..len)?;
+                let is_sound = value_is_sound(bytes, offset.into(), key, value);
+                is_sound.then_some(Change::Put { key, value })?
+            }
+        };
+        Some((offset, Record { seq, change }))
+    });
+    let of_ranges = hint.ranges.iter().map(|listed| {
+        let (seq, range) = (listed.seq, listed.range.clone());
+        let change = Change::DeleteRange { range };
+        (listed.offset, Record { seq, change })
+    });
+    let mut records: Vec<_> = of_keys.chain(of_ranges).collect();
+    // Keep the order of the file: it decides between the changes of one batch.
+    records.sort_by_key(|&(offset, _)| offset);
+    records.iter().try_for_each(|(_, record)| push(record))?;
+    Ok(records.len() as u64)
+}
+
 /// Calls `push` for each undamaged record of the intact frames with an offset below `until`. Returns the number of
 /// these records.
-fn salvage(
+fn salvage_frames(
     bytes: &[u8],
     header: &Header,
     until: u64,

@@ -87,11 +87,10 @@ impl EngineInner {
     /// Keeps `error` for [`super::LogEngine::damage`] and returns true, if it reports a damaged file.
     #[cold]
     pub(super) fn record_damage(&self, error: &Error) -> bool {
-        let is_damage = matches!(error, Error::Corrupt { .. });
-        if is_damage {
-            *lock(&self.damage) = Some(error.clone());
+        if error.is_damage() {
+            *lock(&self.damage) = Some(unreadable_as_damage(error.clone(), 0));
         }
-        is_damage
+        error.is_damage()
     }
 }
 

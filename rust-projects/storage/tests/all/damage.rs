@@ -294,6 +294,30 @@ fn flipped_bit_loses_exactly_one_batch() {
 }
 
 #[test]
+fn flipped_bit_in_a_compacted_segment_loses_at_most_one_value() {
+    let sample = sample(true);
+    let expected = pairs(&sample);
+    let mut compacted = verify(&sample).unwrap().segments;
+    compacted.retain(|segment| segment.kind == Some(SegmentKind::Compacted));
+    let path = &compacted.iter().max_by_key(|it| it.records).unwrap().path;
+    for offset in 0..sample.read(path).unwrap().len() as u64 {
+        let fs = sample.fork();
+        fs.flip_bit(path, offset, 0);
+        if repair(&fs).is_ok() {
+            let found = pairs(&fs);
+            let kept = expected
+                .iter()
+                .filter(|(key, value)| found.get(*key) == Some(value));
+            assert!(kept.count() + 1 >= expected.len(), "at {offset}");
+            assert!(
+                found.keys().all(|key| expected.contains_key(key)),
+                "at {offset}"
+            );
+        }
+    }
+}
+
+#[test]
 fn dry_run_predicts_the_repair_and_changes_nothing() {
     let fs = sample(false);
     let path = segments(&fs).remove(0);
@@ -765,6 +789,18 @@ fn make_unreadable(fs: &FaultFs, file: PathBuf, at: u64) {
         matches!(operation, Operation::Read { path, offset, len }
             if *path == file && (*offset..offset + *len as u64).contains(&at))
     });
+}
+
+#[test]
+fn engine_reports_an_unreadable_value_as_damage() {
+    let fs = FaultFs::new();
+    let engine = open(&fs).unwrap();
+    engine.put(b"key", &[b'y'; 200]).unwrap();
+    engine.close().unwrap();
+    let engine = open(&fs).unwrap();
+    make_unreadable(&fs, tail(&fs), 150);
+    assert!(engine.get(b"key").is_err());
+    assert!(matches!(engine.damage(), Some(Error::Corrupt { .. })));
 }
 
 #[test]

@@ -186,6 +186,31 @@ fn failed_sync_after_removing_segments_poisons_the_engine() {
 }
 
 #[test]
+fn failed_hint_file_of_a_compaction_does_not_stop_writes() {
+    let mut run = Run::new(FaultFs::new());
+    let is_compacting = AtomicBool::new(false);
+    run.disk
+        .fail_nth(1, Fault::Io, move |operation| match operation {
+            Operation::Create { path } if has_extension(path, "tmp") => {
+                is_compacting.load(Ordering::Relaxed)
+            }
+            Operation::Create { path } => {
+                is_compacting.store(has_extension(path, "segment-new"), Ordering::Relaxed);
+                false
+            }
+            _ => false,
+        });
+    run.change(0, Some(b"kept".to_vec()));
+    (0..20).for_each(|_| run.change(1, Some(vec![b'x'; 200])));
+    assert!(run.engine().maintain().is_err());
+    assert!(run.engine().poisoned().is_none());
+    run.engine().maintain().unwrap();
+    assert!(run.engine().stats().compacted_segments > 0);
+    run.restart();
+    assert_eq!(content(run.engine()), run.state);
+}
+
+#[test]
 fn one_failed_disk_operation_loses_no_successful_write() {
     fail_each(Fault::Io);
 }

@@ -88,7 +88,10 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 /// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`. The error does not repeat the name.
 fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-    let digits = name.iter().rev().take_while(|byte| byte.is_ascii_hexdigit());
+    let digits = name
+        .iter()
+        .rev()
+        .take_while(|byte| byte.is_ascii_hexdigit());
     match name == b"-" || digits.count() > 64 {
         true => Err(Error::new(
             "expected the name of a file, but got `-`, a secret or an address: pass the file that contains the secret",
@@ -288,7 +291,13 @@ mod tests {
     fn secret_is_not_saved_under_a_dangerous_name() {
         let top = tempfile::tempdir().unwrap();
         let (digits, address) = ("a1".repeat(36), format!("keyproof-{}", "a1".repeat(36)));
-        for name in ["chain.json.new", "stores.json.unfinished", "-", &digits, &address] {
+        for name in [
+            "chain.json.new",
+            "stores.json.unfinished",
+            "-",
+            &digits,
+            &address,
+        ] {
             assert!(write_secret(&top.path().join(name), "secret").is_err());
             let error = read_secret_text(&top.path().join(name)).unwrap_err();
             assert!(!error.to_string().contains(&digits), "{error}");

@@ -356,21 +356,18 @@ async fn give_timestamps(
         if let Some(until) = pause_until.take() {
             tokio::time::sleep_until(until).await;
         }
-        let together = tokio::select! {
-            requests = come_by_now(&mut requests) => requests,
+        let counts = tokio::select! {
+            counts = next_counts(&mut requests) => counts,
             () = shared.until(|view| view.standing.leader != Some(node)) => {
                 let _ = sender.send(Err(ended())).await;
                 return;
             }
         };
-        if together.is_empty() {
+        if counts.is_empty() {
             return;
         }
         // A single request is not delayed.
-        pause_until = (together.len() > 1).then(|| Instant::now() + PACE);
-        let counts = together.iter();
-        let counts = counts.map(|request| u64::from(request.count).clamp(1, MAX_BATCH));
-        let counts: Vec<_> = counts.collect();
+        pause_until = (counts.len() > 1).then(|| Instant::now() + PACE);
         let responses = match service.store.timestamps(&counts).await {
             Ok(given) => {
                 service.store.metrics().timestamps.add(counts.iter().sum());
@@ -389,9 +386,9 @@ async fn give_timestamps(
     }
 }
 
-/// Waits for a request, and returns it with all requests that have already arrived. Returns an empty list if the client has closed the
-/// stream.
-async fn come_by_now(requests: &mut Streaming<pb::TsoRequest>) -> Vec<pb::TsoRequest> {
+/// Waits for a request. Returns the number of timestamps that it asks for, and the numbers of all requests that have already arrived. Keeps
+/// nothing else, because a request may contain long texts. Returns an empty list if the client has closed the stream.
+async fn next_counts(requests: &mut Streaming<pb::TsoRequest>) -> Vec<u64> {
     let mut together = Vec::new();
     while together.len() < MAX_TOGETHER {
         let next = tokio::select! {
@@ -400,7 +397,7 @@ async fn come_by_now(requests: &mut Streaming<pb::TsoRequest>) -> Vec<pb::TsoReq
             () = std::future::ready(()), if !together.is_empty() => break,
         };
         match next {
-            Ok(Some(request)) => together.push(request),
+            Ok(Some(request)) => together.push(u64::from(request.count).clamp(1, MAX_BATCH)),
             // The stream has ended. Return the requests that arrived before; the next call returns an empty list.
             Ok(None) | Err(_) => break,
         }

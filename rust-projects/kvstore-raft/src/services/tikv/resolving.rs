@@ -63,7 +63,14 @@ pub(super) async fn check_status(
     let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
     let (epoch, region) = (admission.epoch(), admission.region());
-    let action = match status(store, check, Caller::Client, epoch, &region).await? {
+    let mut found = status(store, check.clone(), Caller::Client, epoch, &region).await;
+    if let Err(Failure::Refused(Refusal::PrimaryMismatch(lock))) = &found
+        && lock.is_expired(check.now)
+    {
+        resolve_false_primary(store, lock, check.clone(), epoch, &region).await?;
+        found = status(store, check, Caller::Client, epoch, &region).await;
+    }
+    let action = match found? {
         TxnStatus::Alive { lock, pushed } => {
             response.lock_ttl = lock.ttl_ms;
             response.lock_info = Some(lock_info(&lock));
@@ -107,6 +114,46 @@ async fn status(
         }
         other => other,
     }
+}
+
+/// Commits or rolls back the expired `lock`, which another lock names as its primary although `lock` has a different one. Otherwise that other
+/// lock could never be resolved.
+async fn resolve_false_primary(
+    store: &Arc<Store>,
+    lock: &LockInfo,
+    asked: CheckStatus,
+    epoch: Epoch,
+    region: &KeyRange,
+) -> Result<()> {
+    if lock.kind == LockKind::Pessimistic {
+        return release(store, vec![lock.key.clone()], lock.start_ts, epoch).await;
+    }
+    let check = CheckStatus {
+        primary: lock.primary.clone(),
+        rollback_if_unknown: true,
+        about_pessimistic_lock: false,
+        ..asked
+    };
+    let commit_ts = match status(store, check, Caller::Client, epoch, region).await {
+        Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts),
+        Ok(TxnStatus::RolledBack(_)) => None,
+        Ok(_) => return Ok(()),
+        Err(Failure::Refused(Refusal::PrimaryMismatch(next))) => match next.kind {
+            _ if !next.is_expired(asked.now) => return Ok(()),
+            // This key can still become the primary. Without its lock, the next request rolls it back.
+            LockKind::Pessimistic => {
+                return release(store, vec![next.key], lock.start_ts, epoch).await;
+            }
+            _ => None,
+        },
+        Err(failure) => return Err(failure),
+    };
+    let resolve = Resolve {
+        keys: vec![lock.key.clone()],
+        start_ts: lock.start_ts,
+        commit_ts,
+    };
+    store.change_unlimited(resolve, epoch).await
 }
 
 /// Returns whether `region` contains all keys in `secondaries`. Returns false if there is no such list, because then the transaction is not
@@ -412,12 +459,7 @@ async fn finish_locks(
     let start_ts = lock.start_ts;
     if lock.kind == LockKind::Pessimistic {
         // The key was not prewritten, so its value is the same whether the transaction is committed or not.
-        let release = Release {
-            keys,
-            start_ts,
-            for_update_ts: Timestamp::MAX,
-        };
-        return store.change_unlimited(release, epoch).await;
+        return release(store, keys, start_ts, epoch).await;
     }
     let check = CheckStatus {
         primary: lock.primary.clone(),
@@ -459,6 +501,21 @@ async fn finish_locks(
         commit_ts,
     };
     store.change_unlimited(resolve, epoch).await
+}
+
+/// Removes the pessimistic locks of a transaction on `keys`.
+async fn release(
+    store: &Arc<Store>,
+    keys: Vec<Bytes>,
+    start_ts: Timestamp,
+    epoch: Epoch,
+) -> Result<()> {
+    let release = Release {
+        keys,
+        start_ts,
+        for_update_ts: Timestamp::MAX,
+    };
+    store.change_unlimited(release, epoch).await
 }
 
 /// Returns up to `limit` locks in a range that belong to the transactions in `fates`.

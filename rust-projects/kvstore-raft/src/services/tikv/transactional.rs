@@ -204,6 +204,7 @@ pub(super) async fn prewrite(
         mutation.holds_pessimistic_lock = *action == PessimisticAction::DoPessimisticCheck as i32;
     }
     locks_must_fit(mutations.len(), &request.primary_lock)?;
+    admit(store, request.context.as_ref(), [&request.primary_lock])?;
     check_distinct(&mutations)?;
     let max_read_ts = Timestamp::ZERO;
     let (one_phase, asynchronous) = (request.try_one_pc, request.use_async_commit);
@@ -211,6 +212,7 @@ pub(super) async fn prewrite(
         (true, _) => Mode::OnePhase { max_read_ts },
         (false, true) => {
             check_secondaries(&request.secondaries)?;
+            admit(store, request.context.as_ref(), &request.secondaries)?;
             Mode::Async {
                 secondaries: request.secondaries,
                 max_read_ts,
@@ -307,6 +309,7 @@ pub(super) async fn lock(
     let keys = mutations.iter().map(|mutation| &mutation.key);
     let epoch = admit(store, request.context.as_ref(), keys)?;
     locks_must_fit(mutations.len(), &request.primary_lock)?;
+    admit(store, request.context.as_ref(), [&request.primary_lock])?;
     store
         .check_not_in_future([
             request.start_version,

@@ -12,7 +12,7 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
 use super::store::{Failure, Store};
-use crate::base::connections::client_has_gone;
+use crate::base::connections::{client_has_gone, long_read_of_connection};
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
@@ -138,7 +138,7 @@ pub(super) fn look_limited<T>(
 /// Runs `work` as [`look_limited`] does, but a long read waits while too many others run. The caller must not hold latches.
 ///
 /// # Errors
-/// Errors of [`look_limited`].
+/// Errors of [`look_limited`]; [`Failure::Busy`] after waiting for [`MAX_TIME`] behind the reads of other connections.
 pub(super) async fn look_in_turn<T>(
     store: &Store,
     view: &(dyn Reader + Send + Sync),
@@ -148,7 +148,9 @@ pub(super) async fn look_in_turn<T>(
     if let Some(done) = glance(view, GLANCE_TIME, work) {
         return done;
     }
-    let _permit = store.long_reads.acquire().await;
+    let _own = long_read_of_connection().await;
+    let permit = tokio::time::timeout(MAX_TIME, store.long_reads.acquire()).await;
+    let _permit = permit.map_err(|_| Failure::Busy)?;
     run_blocking(|| work(view))
 }
 

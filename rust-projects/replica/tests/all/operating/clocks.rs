@@ -6,8 +6,8 @@ use raft::NodeId;
 use replica::Answer;
 use wire::Reply;
 
-use crate::support::{Cluster, one};
 use super::{old_member, settings};
+use crate::support::{Cluster, one};
 
 const HOUR_MS: i64 = 3_600_000;
 

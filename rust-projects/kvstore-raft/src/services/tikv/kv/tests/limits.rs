@@ -59,6 +59,73 @@ async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
 }
 
 #[tokio::test]
+async fn lock_that_names_a_key_outside_the_region_is_refused() {
+    let world = world().await;
+    let mut far_primary = prewrite(&world, vec![]).await;
+    far_primary.primary_lock = key('x', "z");
+    for request in [far_primary, prewrite(&world, vec![key('x', "z")]).await] {
+        let refused = transactional::prewrite(&world.store, request).await;
+        assert!(matches!(refused, Err(Failure::Region(_))), "{refused:?}");
+    }
+}
+
+#[tokio::test]
+async fn locks_that_name_each_other_as_primary_are_rolled_back() {
+    let world = world().await;
+    let (first, second) = (key('x', "d"), key('x', "d2"));
+    let usual = prewrite(&world, vec![]).await;
+    for (key, primary) in [(&first, &second), (&second, &first)] {
+        let request = pb::PrewriteRequest {
+            mutations: mutation(key),
+            primary_lock: primary.clone(),
+            use_async_commit: false,
+            ..usual.clone()
+        };
+        let locked = transactional::prewrite(&world.store, request).await;
+        assert_eq!(locked.unwrap().errors, []);
+    }
+    let check = |current_ts| pb::CheckTxnStatusRequest {
+        context: context(1),
+        primary_key: second.clone(),
+        lock_ts: usual.start_version,
+        current_ts,
+        ..Default::default()
+    };
+    let alive = resolving::check_status(&world.store, check(usual.start_version)).await;
+    assert!(matches!(alive, Err(Failure::Refused(_))), "{alive:?}");
+    let expired = resolving::check_status(&world.store, check(u64::MAX)).await;
+    assert_eq!(expired.unwrap(), pb::CheckTxnStatusResponse::default());
+}
+
+#[tokio::test]
+async fn lock_is_resolved_although_its_primary_was_committed_too_early() {
+    let world = world().await;
+    let mut request = prewrite(&world, vec![]).await;
+    request.use_async_commit = false;
+    let (start_version, commit_version) = (request.start_version, world.timestamp().await.0);
+    let secondary = pb::PrewriteRequest {
+        mutations: mutation(&key('x', "d2")),
+        min_commit_ts: world.timestamp().await.0,
+        ..request.clone()
+    };
+    for request in [request, secondary] {
+        transactional::prewrite(&world.store, request)
+            .await
+            .unwrap();
+    }
+    for name in ["d", "d2"] {
+        let request = pb::ResolveLockRequest {
+            context: context(1),
+            keys: vec![key('x', name)],
+            start_version,
+            commit_version,
+            ..Default::default()
+        };
+        resolving::resolve(&world.store, request).await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
     let world = world().await;
     let request = prewrite(&world, vec![key('x', "d2"); 10_000]).await;
@@ -105,7 +172,7 @@ async fn resolving_keys_for_several_transactions_is_refused() {
 async fn list_of_locks_must_fit_into_a_reply() {
     let world = world().await;
     let mut request = prewrite(&world, vec![]).await;
-    request.primary_lock = vec![b'x'; 8192].into();
+    request.primary_lock = key('x', &"d".repeat(8188));
     let keys = (0..600).map(|i| key('x', &format!("d{i}")));
     request.mutations = keys.flat_map(|key| mutation(&key)).collect();
     transactional::prewrite(&world.store, request)
