@@ -117,7 +117,7 @@ impl Request for ResolveRolledBack {
             };
             match fate {
                 Some(Fate::Committed(commit_ts)) => {
-                    commit_lock(&mut draft, key, &lock, commit_ts.max(lock.min_commit_ts))?
+                    commit_lock(&mut draft, key, &lock, commit_ts.max(lock.min_commit_ts))?;
                 }
                 Some(Fate::RolledBack) => rollback_lock(&mut draft, key, &lock)?,
                 None => {}

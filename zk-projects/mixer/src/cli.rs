@@ -9,8 +9,8 @@ use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, milliseconds, parse_address,
-    read_secret,
+    Report, Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, Unechoed, milliseconds,
+    parse_address, read_secret,
 };
 use proof::files::json;
 use proof::verify::Proof;
@@ -82,10 +82,10 @@ enum Command {
 #[derive(Debug, Clone, Copy, Args)]
 struct Payment {
     /// Account that receives the ether
-    #[arg(long, value_name = "ADDRESS", value_parser = parse_address)]
+    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_address))]
     to: Address,
     /// Account that sends the transaction, so that the recipient needs no ether for gas
-    #[arg(long, value_name = "ADDRESS", value_parser = parse_address, requires = "fee")]
+    #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_address), requires = "fee")]
     relayer: Option<Address>,
     /// The relayer's fee in wei, taken from the deposit
     #[arg(long, value_name = "WEI", requires = "relayer")]

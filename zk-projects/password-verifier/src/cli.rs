@@ -1,6 +1,7 @@
 //! The command `zk-prove password`: logins that do not send the password.
 
 use std::fmt;
+use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
@@ -16,8 +17,8 @@ use serde::Serialize;
 use smart_contracts::abi::Registry as contract;
 use smart_contracts::contracts::REGISTRY;
 use smart_contracts::words::{number, proof_argument, word};
-use storage::Engine;
 use storage::kvs::LogEngine;
+use storage::{Engine, MemoryEngine};
 use zeroize::Zeroizing;
 
 use crate::{
@@ -26,6 +27,8 @@ use crate::{
 
 /// Name of the service, a part of every commitment.
 const SERVICE: &str = "zk-prove";
+/// Name of the shared store.
+const STORE: &str = "password-verifier";
 /// Seconds for which a login's proof is valid.
 const EXPIRES_AFTER_S: u64 = 300;
 
@@ -102,7 +105,14 @@ impl Application for App {
             key: None,
         };
         user.place.run(checked_keys, |devnet| {
-            let mut service = Service::open(devnet)?;
+            let store = match devnet.shared_store(STORE) {
+                Err(error) if matches!(command, Command::Login { .. }) => {
+                    let _ = writeln!(io::stderr(), "warning: {error}; using the salts in --dir");
+                    Box::new(MemoryEngine::new())
+                }
+                store => store?,
+            };
+            let mut service = Service::open(devnet, store)?;
             match &command {
                 Command::Register { key, .. } => {
                     Report::new(&service.register(&mut credentials, key.as_deref())?)
@@ -211,12 +221,12 @@ struct Credentials<'a> {
 
 impl<'w> Service<'w> {
     /// Opens the registry. The first call creates the proving key and deploys the contracts.
-    fn open(devnet: &'w mut Devnet) -> Result<Self> {
+    fn open(devnet: &'w mut Devnet, store: Box<dyn Engine>) -> Result<Self> {
         let loaded = devnet.load_prover()?;
         let verifier = devnet.verifier(&loaded)?;
         let address = devnet.contract("registry", REGISTRY, &(verifier,))?;
         Ok(Self {
-            records: Registry::new(devnet.shared_store("password-verifier")?, SERVICE),
+            records: Registry::new(store, SERVICE),
             own_records: Registry::new(devnet.private_store("password-salts")?, SERVICE),
             devnet,
             loaded,
@@ -371,7 +381,8 @@ fn new_key_file(path: &Path) -> Result<KeyFile> {
 
 /// Registers a user and logs in. The contract must refuse the same proof if the sender or the action differs, or if it is replayed.
 fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
-    let mut service = Service::open(devnet)?;
+    let store = devnet.shared_store(STORE)?;
+    let mut service = Service::open(devnet, store)?;
     let mut credentials = Credentials {
         user: "alice",
         password: b"correct horse battery staple",
@@ -405,13 +416,13 @@ mod tests {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)
             .expect("the directory is new");
-        let mut service = Service::open(&mut devnet).expect("the registry is created");
+        let store = Box::new(LimitedEngine::new(0));
+        let mut service = Service::open(&mut devnet, store).expect("the registry is created");
         let mut credentials = Credentials {
             user: "ann",
             password: b"correct horse",
             key: None,
         };
-        service.records = Registry::new(Box::new(LimitedEngine::new(0)), SERVICE);
         let key = directory.path().join("ann.key");
         let lost = service.register(&mut credentials, Some(&key));
         assert!(lost.is_err(), "the store refuses the salt");

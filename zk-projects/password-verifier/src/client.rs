@@ -139,8 +139,8 @@ impl std::str::FromStr for KeyFile {
     }
 }
 
-/// The data that the registry stores for a user.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// The data that the registry stores for a user. Never printed: it allows guessing the password of a user without a key file.
+#[derive(Clone, PartialEq, Eq)]
 pub struct Registration {
     /// The salt for Argon2id: random, and different for each user.
     pub salt: Vec<u8>,
@@ -149,6 +149,8 @@ pub struct Registration {
     /// The commitment to the user's secrets.
     pub commitment: Fr,
 }
+
+proof::secret_debug!(Registration);
 
 /// The login that the user wants. The client must know these values itself, and never copy them from a challenge: an attacker could ask the
 /// registry for a challenge for their own session, and pass it to the user.

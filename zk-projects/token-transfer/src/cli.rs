@@ -3,6 +3,7 @@
 use std::fmt;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::str::FromStr;
 
 use alloy_primitives::{Address, Bytes, U256, hex};
 use ark_bn254::Fr;
@@ -10,7 +11,7 @@ use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, TimedProof, milliseconds, parse_address, read_secret_text,
+    Report, Result, TimedProof, Unechoed, milliseconds, parse_address, read_secret_text,
 };
 use gadgets::context::keccak;
 use gadgets::merkle::Tree;
@@ -57,10 +58,10 @@ enum Command {
         #[command(flatten)]
         file: WalletFile,
         /// Address of a wallet (see `token address`), or an account: 0x and 40 hexadecimal digits
-        #[arg(long, value_name = "ADDRESS", value_parser = parse_recipient)]
+        #[arg(long, value_name = "ADDRESS", value_parser = Unechoed(parse_recipient))]
         to: To,
         /// Amount in the token's smallest unit
-        #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true)]
+        #[arg(env = "ZK_PROVE_AMOUNT", hide_env_values = true, value_parser = Unechoed(u128::from_str))]
         amount: u128,
     },
     /// Search all transfers for the wallet's notes again
@@ -75,7 +76,7 @@ enum Command {
         #[command(flatten)]
         file: WalletFile,
     },
-    /// Show the wallet's address, balance and history
+    /// Show the wallet's address, balance and history. The wallet is created if it does not exist
     #[command(after_help = EXAMPLES)]
     Balance {
         #[command(flatten)]
@@ -192,6 +193,7 @@ struct Balance {
     address: String,
     balance: String,
     notes: usize,
+    note_values: Vec<String>,
     scanned: u64,
     history: Vec<Line>,
 }
@@ -212,6 +214,9 @@ impl fmt::Display for Balance {
             "balance {} in {} notes, after {} transfers of all users",
             self.balance, self.notes, self.scanned
         )?;
+        if !self.note_values.is_empty() {
+            writeln!(out, "  notes: {}", self.note_values.join(", "))?;
+        }
         for line in &self.history {
             writeln!(
                 out,
@@ -434,11 +439,12 @@ impl<'w> Account<'w> {
     }
 
     fn balance(&self) -> Result<Balance> {
-        let lines = self.wallet.history()?;
+        let (lines, notes) = (self.wallet.history()?, self.wallet.notes()?);
         Ok(Balance {
             address: self.own_address().address,
             balance: self.wallet.balance()?.to_string(),
-            notes: self.wallet.notes()?.len(),
+            notes: notes.len(),
+            note_values: notes.iter().map(|own| own.note.value.to_string()).collect(),
             scanned: self.wallet.scanned()?,
             history: lines
                 .iter()

@@ -332,7 +332,8 @@ fn tokens_are_minted_sent_and_withdrawn() {
         .output();
     assert_eq!(exposed.unwrap().status.code(), Some(1));
     assert_eq!(fs::read(at.join("log")).unwrap(), b"");
-    ends_with(2, at, "token send --wallet alice --to bob 1");
+    assert!(!ends_with(2, at, "token send --wallet alice --to bob 1").contains("bob"));
+    assert!(!ends_with(2, at, &format!("{send} 1,234")).contains("234"));
     done(at, &format!("token send --wallet bob --to {ACCOUNT} 100"));
     assert_eq!(balance("alice")["balance"], "700");
     assert_eq!(balance("bob")["balance"], "200");

@@ -2,13 +2,13 @@
 //! nodes are killed and restarted.
 
 #[path = "../../examples/support/bank.rs"]
-mod bank;
+mod accounts;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use bank::Bank;
+use accounts::Bank;
 use history::snapshot::Fate;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;

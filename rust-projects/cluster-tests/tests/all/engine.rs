@@ -14,7 +14,7 @@ use storage_tikv::{Address, Options, TikvEngine};
 use test_support::{DEADLINE, until};
 
 use crate::support::Cluster;
-use crate::{Subject, all, fresh, get, keys, pairs, put};
+use crate::{Subject, all, get, keys, pairs, put};
 
 /// Opens the engine `tikv` for the general tests. All engines use the same cluster, each with its own namespace.
 pub(crate) struct Tikv;

@@ -1,9 +1,13 @@
 //! The command-line arguments that all applications share.
 
+use std::ffi::OsStr;
+use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::Address;
 use clap::Args;
+use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
 use program::CheckedKeyCache;
 use rustix::fs::Mode;
 use storage_tikv::Location;
@@ -90,6 +94,32 @@ impl StoreArgs {
         self.place
             .open(checked_keys, self.store.clone())?
             .run(command)
+    }
+}
+
+/// A `value_parser` for clap whose errors do not repeat the value. Use it for values that the user hides in environment variables.
+#[derive(Debug, Clone, Copy)]
+pub struct Unechoed<F>(pub F);
+
+impl<F, T, E> TypedValueParser for Unechoed<F>
+where
+    F: Fn(&str) -> std::result::Result<T, E> + Clone + Send + Sync + 'static,
+    T: Clone + Send + Sync,
+    E: Display,
+{
+    type Value = T;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        argument: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> std::result::Result<T, clap::Error> {
+        self.0(&value.to_string_lossy()).map_err(|error| {
+            let name = argument.map(ToString::to_string).unwrap_or_default();
+            let message = format!("invalid value for '{name}': {error}\n");
+            clap::Error::raw(ErrorKind::ValueValidation, message).with_cmd(command)
+        })
     }
 }
 

@@ -195,7 +195,7 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
     Ok(None)
 }
 
-/// Refuses a standard output that is a file or a pipe which another user may read, or the terminal of another user.
+/// Refuses a standard output that is a file or a pipe which another user may read, the terminal of another user, or systemd's journal.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
     let is_foreign = output.uid() != geteuid().as_raw();
@@ -203,7 +203,8 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
         true => is_foreign || output.mode() & 0o044 != 0,
         false => is_foreign && io::stdout().is_terminal(),
     };
-    match is_exposed {
+    let id = format!("{}:{}", output.dev(), output.ino());
+    match is_exposed || std::env::var("JOURNAL_STREAM") == Ok(id) {
         true => Err(Error::new(
             "the output contains secrets, and another user may read the file or terminal that receives it: pass it on with `|`, or remove the file and run `umask 077` first",
         )),

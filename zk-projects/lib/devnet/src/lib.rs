@@ -36,7 +36,7 @@ mod prover;
 mod stores;
 
 pub use application::{Application, Report};
-pub use args::{DevnetArgs, StoreArgs, parse_address};
+pub use args::{DevnetArgs, StoreArgs, Unechoed, parse_address};
 pub use demo::{Attack, DemoReport, Gas, milliseconds};
 pub use devnet::{Devnet, OPERATOR, now};
 pub use error::{Error, ErrorKind, Result};

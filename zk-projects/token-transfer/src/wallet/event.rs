@@ -11,7 +11,7 @@ pub struct Event {
     /// Position among all transfers of the contract, counted from 0. Count the events `Moved`: a transfer without new notes has no event `Made`,
     /// so the `index` in that event is a different number.
     pub index: u64,
-    /// The commitments to the two new notes.
+    /// The commitments to the two new notes. Without an event `Made`, both are the commitment of [`Note::EMPTY`].
     pub commitments: [Fr; 2],
     /// The new notes, encrypted. The contract does not check them.
     pub ciphertexts: [Vec<u8>; 2],

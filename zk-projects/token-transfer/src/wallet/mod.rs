@@ -60,7 +60,7 @@ const TREE_NAME: &str = "token/pairs";
 const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
 
 /// An error from [`Wallet`]. The messages contain no amounts, because they may be written to a log that others can read.
-#[derive(Debug, thiserror::Error)]
+#[derive(thiserror::Error)]
 pub enum WalletError {
     /// The store failed.
     #[error(transparent)]
@@ -98,7 +98,7 @@ pub enum WalletError {
     ReplacedIsSpent,
     /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
     #[error(
-        "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again"
+        "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again, unless the final chain does not know its root"
     )]
     ReplacedIsUnknown,
     /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new transfer needs.
@@ -146,6 +146,13 @@ pub enum WalletError {
     },
 }
 
+/// Prints the message, so that `unwrap` does not show amounts either.
+impl fmt::Debug for WalletError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, out)
+    }
+}
+
 impl From<storage::Error> for WalletError {
     fn from(error: storage::Error) -> Self {
         Self::Store(error.into())
@@ -153,7 +160,7 @@ impl From<storage::Error> for WalletError {
 }
 
 /// An unspent note of the wallet's owner.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub struct OwnNote {
     /// Position of the note: twice the index of its leaf in the tree, plus one for the second note of the leaf.
     pub position: u64,
@@ -164,7 +171,7 @@ pub struct OwnNote {
 }
 
 /// A transfer in the wallet's history. Amounts are in the token's smallest unit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Entry {
     /// Position among all transfers of the contract, counted from 0.
     pub index: u64,
@@ -177,6 +184,8 @@ pub struct Entry {
     /// Amount that was withdrawn, including the fee.
     pub amount_out: u128,
 }
+
+proof::secret_debug!(OwnNote, Entry, TransferRequest);
 
 /// The notes and the history of one owner, in a storage engine.
 pub struct Wallet<E> {

@@ -14,7 +14,7 @@ use crate::statement::{ExtData, Input, Private, Public, TREE};
 
 /// A transfer that the wallet's owner requests. A deposit sets `amount_in`, a withdrawal sets `amount_out`, and a payment to another wallet
 /// sets `pay`.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq)]
 pub struct TransferRequest {
     /// Current id of the contract's chain.
     pub chain_id: u64,

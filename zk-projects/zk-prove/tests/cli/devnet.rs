@@ -40,6 +40,17 @@ fn mixer_sends_a_proof_that_prove_has_created() {
 }
 
 #[test]
+fn login_succeeds_although_the_shared_store_is_gone() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    write_private(&at.join("password"), "correct horse");
+    let user = "--user ann --key key --password-file password";
+    done(at, &format!("password register {user} --store shared"));
+    fs::remove_dir_all(at.join("shared")).unwrap();
+    assert!(done(at, &format!("password login {user}")).contains("is logged in"));
+}
+
+#[test]
 fn applications_follow_a_reorganisation_of_the_chain() {
     let place = TempDir::new().unwrap();
     let at = place.path();
