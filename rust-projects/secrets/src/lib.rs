@@ -41,7 +41,7 @@ pub enum SecretError {
         source: io::Error,
     },
     /// The new file already exists.
-    #[error("{} exists and is not overwritten", .0.display())]
+    #[error("{} exists and is not overwritten: it may be the only copy of a secret, so choose another name", .0.display())]
     Exists(PathBuf),
     /// Other users can open the file.
     #[error("{path} is open to other users of this machine: run `chmod 600 {path}`", path = .0.display())]

@@ -133,6 +133,12 @@ impl Application for App {
 /// Reads the password: the first line of `file`, which only its owner may read, or the user's input at a prompt.
 fn read_password(file: Option<&Path>, prompt: &str) -> Result<Zeroizing<String>> {
     let text = match file {
+        // Do not repeat the name, which may be the password itself.
+        Some(file) if !file.exists() => {
+            return Err(Error::new(
+                "--password-file must name a file that contains the password, but this file cannot be found",
+            ));
+        }
         Some(file) => read_secret_text(file)?,
         None => ask_secret(prompt).map_err(|error| {
             Error::new(format_args!(
@@ -177,7 +183,7 @@ impl fmt::Display for Registered {
         match self.key_file {
             true => writeln!(
                 out,
-                "You need the password and the key file to log in: keep a copy of the key file."
+                "You need the password, the key file and the salt in --dir to log in: keep a copy of the key file and of --dir."
             ),
             false => writeln!(
                 out,

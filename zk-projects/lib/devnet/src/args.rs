@@ -69,7 +69,7 @@ impl DevnetArgs {
 pub struct StoreArgs {
     #[command(flatten)]
     place: DevnetArgs,
-    /// Store for the Merkle tree and other public data: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
+    /// Store for Merkle trees, and for the salts and commitments of passwords: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
     /// copied, and the choice is remembered. Chain, keys and wallets stay in --dir. A cluster sees when you run a command, and
     /// from which network address. Default: inside --dir
     #[arg(

@@ -9,6 +9,7 @@
 //! ```
 
 use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
@@ -198,6 +199,13 @@ impl Devnet {
     pub fn private_store(&self, name: &str) -> Result<LogEngine> {
         let path = files::entry(&self.directory, name)?;
         files::create_private_directory(&path)?;
+        if files::replace_exposed_files(&path)? {
+            let _ = writeln!(
+                io::stderr(),
+                "warning: other users may have read the secrets in {}; its files are private from now on",
+                path.display()
+            );
+        }
         Ok(LogEngine::open(&path, Options::default())?)
     }
 
@@ -331,7 +339,7 @@ fn lock(directory: &Path) -> Result<[File; 2]> {
     match file.try_lock().and_then(|()| itself.try_lock()) {
         Ok(()) => Ok([file, itself]),
         Err(TryLockError::WouldBlock) => Err(Error::file(directory)(
-            "the directory is in use by another zk-prove: try again when it has finished",
+            "the directory is in use by another zk-prove: try again when it has finished. If none is running, another user holds its lock: copy it with `cp -a`, and use only the copy",
         )),
         Err(TryLockError::Error(error)) => Err(Error::file(&path)(error)),
     }

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use std::fs::{self, DirBuilder, File, Metadata, Permissions};
 use std::io::{self, IsTerminal, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, PermissionsExt};
+use std::os::unix::fs::{DirBuilderExt, FileTypeExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -121,6 +121,24 @@ pub fn create_private_directory(path: &Path) -> Result<()> {
     }
 }
 
+/// Replaces each file in `directory` that other users may open by a private copy, and returns whether there was one. A new mode would not
+/// be enough: a user who has opened the file could still read all that is appended to it.
+pub(crate) fn replace_exposed_files(directory: &Path) -> Result<bool> {
+    let mut exposed = Vec::new();
+    for child in fs::read_dir(directory).map_err(Error::file(directory))? {
+        let path = child.map_err(Error::file(directory))?.path();
+        let found = path.symlink_metadata().map_err(Error::file(&path))?;
+        let is_leftover = path.extension() == Some("unfinished".as_ref());
+        if found.is_file() && found.mode() & 0o077 != 0 && !is_leftover {
+            exposed.push(path);
+        }
+    }
+    for path in &exposed {
+        write(path, &fs::read(path).map_err(Error::file(path))?)?;
+    }
+    Ok(!exposed.is_empty())
+}
+
 /// Creates a directory of mode 0700 unless it exists. Refuses a directory in which another user could have replaced files.
 pub(crate) fn create_own_directory(path: &Path) -> Result<()> {
     let found = create_synced(path)
@@ -198,7 +216,7 @@ fn check_up_to_link(path: &Path, owners: &[u32]) -> Result<Option<PathBuf>> {
 /// Refuses a standard output that is a file or a pipe which another user may read, the terminal of another user, or systemd's journal.
 pub(crate) fn refuse_exposed_output() -> Result<()> {
     let output = File::from(io::stdout().as_fd().try_clone_to_owned()?).metadata()?;
-    let is_foreign = output.uid() != geteuid().as_raw();
+    let is_foreign = ![0, geteuid().as_raw()].contains(&output.uid());
     let is_exposed = match output.is_file() || output.file_type().is_fifo() {
         true => is_foreign || output.mode() & 0o044 != 0,
         false => is_foreign && io::stdout().is_terminal(),
@@ -236,12 +254,17 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
     Ok(path)
 }
 
-/// Writes a file atomically: after a crash, the file has either the old or the complete new content.
+/// Writes a file of mode 0600 atomically: after a crash, the file has either the old or the complete new content.
 pub(crate) fn write(path: &Path, bytes: &[u8]) -> Result<()> {
     let unfinished = path.with_added_extension("unfinished");
     // A process that was killed may have left this file. If it cannot be removed, `create_new` fails.
     let _ = fs::remove_file(&unfinished);
-    let file = File::create_new(&unfinished);
+    let mut options = File::options();
+    let file = options
+        .write(true)
+        .create_new(true)
+        .mode(0o600)
+        .open(&unfinished);
     let written = file.and_then(|mut file| file.write_all(bytes).and_then(|()| file.sync_all()));
     written.map_err(Error::file(&unfinished))?;
     rename(&unfinished, path)
@@ -303,6 +326,21 @@ mod tests {
             let error = read_secret_text(&top.path().join(name)).unwrap_err();
             assert!(!error.to_string().contains(&digits), "{error}");
         }
+    }
+
+    #[test]
+    fn reader_of_an_exposed_file_sees_nothing_that_is_written_later() {
+        let top = tempfile::tempdir().unwrap();
+        let path = top.path().join("segment");
+        fs::write(&path, "old").unwrap();
+        fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
+        let reader = File::open(&path).unwrap();
+        assert!(replace_exposed_files(top.path()).unwrap());
+        assert!(!replace_exposed_files(top.path()).unwrap());
+        let mut file = File::options().append(true).open(&path).unwrap();
+        file.write_all(b" new").unwrap();
+        assert_eq!(io::read_to_string(reader).unwrap(), "old");
+        assert_eq!(read(&path).unwrap(), "old new");
     }
 
     #[test]

@@ -32,10 +32,20 @@ fn ask_at(mut terminal: &File, prompt: &str) -> io::Result<Zeroizing<String>> {
     hidden.special_codes[SpecialCodeIndex::VEOL] = CTRL_C;
     // Switch off the echo before the prompt appears, because a program may answer at once.
     tcsetattr(terminal, OptionalActions::Now, &hidden)?;
+    let line = write!(terminal, "{prompt}").and_then(|()| read_line(terminal));
+    // After an error, discard what else was typed. The shell would show it, and it may be the secret again.
+    let when = match line {
+        Ok(_) => OptionalActions::Now,
+        Err(_) => OptionalActions::Flush,
+    };
+    tcsetattr(terminal, when, &usual)?;
+    line
+}
+
+fn read_line(mut terminal: &File) -> io::Result<Zeroizing<String>> {
     let mut line = Zeroizing::new([0; MAX_LINE_BYTES]);
-    let read = write!(terminal, "{prompt}").and_then(|()| terminal.read(&mut *line));
-    tcsetattr(terminal, OptionalActions::Now, &usual)?;
-    let Some(line) = line[..read?].strip_suffix(b"\n") else {
+    let len = terminal.read(&mut *line)?;
+    let Some(line) = line[..len].strip_suffix(b"\n") else {
         return Err(io::Error::other("the input was cancelled"));
     };
     let is_special = |key: char| key.is_control() && key != '\t';
