@@ -1,6 +1,7 @@
 //! The command `zk-prove token`: private transfers of a shielded token.
 
 use std::fmt;
+use std::fs::File;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
@@ -159,7 +160,7 @@ struct Account<'w> {
     wallet: Wallet<LogEngine>,
 }
 
-/// The result of a transfer. It has no hidden amount, because it may be written to a log that others can read.
+/// The result of a transfer. It names no payment, because it may be written to a log that others can read.
 #[derive(Debug, Serialize)]
 struct TransferReceipt {
     what: String,
@@ -428,7 +429,7 @@ impl<'w> Account<'w> {
         let proved = self.prove(&order)?;
         let what = match to {
             To::Private(_) => "sent to a wallet; the chain does not show how much".to_owned(),
-            To::Public(account) => format!("{amount} paid out to {account}"),
+            To::Public(_) => "paid out to the account".to_owned(),
         };
         self.moved(what, &proved)
     }
@@ -465,6 +466,12 @@ fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
         devnet::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
     }
     let text = read_secret_text(path)?;
+    if create && path.is_file() {
+        // The command that wrote the seed may have been killed before its sync. Ignore errors: not every file system can sync.
+        for path in [path, &path.with_file_name(".")] {
+            let _ = File::open(path).and_then(|file| file.sync_all());
+        }
+    }
     decode_checksummed(SEED_PREFIX, &text).map_err(Error::file(path))
 }
 

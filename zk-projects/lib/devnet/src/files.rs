@@ -88,11 +88,8 @@ pub fn write_secret(path: &Path, text: &str) -> Result<()> {
 /// Refuses the name of a new or missing file if it looks like a secret or an address, or is `-`. The error does not repeat the name.
 fn refuse_mistaken_name(path: &Path) -> Result<()> {
     let name = path.file_name().unwrap_or_default().as_encoded_bytes();
-    let digits = name
-        .iter()
-        .rev()
-        .take_while(|byte| byte.is_ascii_hexdigit());
-    match name == b"-" || digits.count() > 64 {
+    let mut numbers = name.split(|byte| !byte.is_ascii_hexdigit());
+    match name == b"-" || numbers.any(|digits| digits.len() >= 64) {
         true => Err(Error::new(
             "expected the name of a file, but got `-`, a secret or an address: pass the file that contains the secret",
         )),
@@ -231,7 +228,7 @@ pub(crate) fn refuse_exposed_output() -> Result<()> {
 }
 
 /// Returns the path of `name` in `directory`. Refuses a link, because writing to it would change another file. Refuses a file that
-/// another user has created, because that user may still change it. Also checks the content of a directory.
+/// another user has created or may write to, because that user may still change it. Also checks the content of a directory.
 pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf> {
     let path = directory.join(name);
     let found = match path.symlink_metadata() {
@@ -243,7 +240,7 @@ pub(crate) fn entry(directory: &Path, name: impl AsRef<Path>) -> Result<PathBuf>
             "links are not followed: remove this link, or choose another directory",
         ));
     }
-    if ![0, geteuid().as_raw()].contains(&found.uid()) {
+    if ![0, geteuid().as_raw()].contains(&found.uid()) || others_may_write(&path, &found) {
         return Err(Error::file(&path)(FOREIGN));
     }
     if found.is_dir() {

@@ -16,8 +16,8 @@
 //! The wallet checks only that the events' commitments lead to the root, and only in [`Wallet::follow`]. Wrong events can show notes that do
 //! not exist, and make balance and history wrong.
 //!
-//! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns the history and cannot spend
-//! anything. A transfer spends at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
+//! The directory holds no keys, but values and blindings of notes: an attacker who reads it learns the history, recognises when
+//! these notes are spent, and cannot spend anything. A transfer spends at most two notes; smaller notes must first be merged by transfers to the wallet's own address.
 //!
 //! # How it works
 //!
@@ -63,8 +63,8 @@ const PAIRS: TreeStore<3> = TreeStore::new(TREE_NAME, TREE);
 #[derive(thiserror::Error)]
 pub enum WalletError {
     /// The store failed.
-    #[error(transparent)]
-    Store(#[from] StoreError),
+    #[error("{}", without_keys(.0))]
+    Store(StoreError),
     /// An event was given out of order.
     #[error(
         "expected transfer {expected} next, but got transfer {found}: read the contract's events again, beginning with transfer {expected}"
@@ -98,7 +98,7 @@ pub enum WalletError {
     ReplacedIsSpent,
     /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
     #[error(
-        "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again, unless the final chain does not know its root"
+        "the earlier transfer spends no note that is on the chain now, so it cannot be replaced, and it can still take effect: do not pay again"
     )]
     ReplacedIsUnknown,
     /// The notes of the transfer in [`TransferRequest::replaces`] are worth less than the new transfer needs.
@@ -119,7 +119,7 @@ pub enum WalletError {
     },
     /// The balance is large enough, but the two largest notes together are not.
     #[error(
-        "a transfer can spend only two notes, and the two largest are not enough: first merge notes with a transfer to yourself"
+        "a transfer can spend only two notes, and the two largest are not enough: first merge them, by sending exactly their sum to yourself"
     )]
     Scattered {
         /// Amount that the transfer needs.
@@ -150,6 +150,24 @@ pub enum WalletError {
 impl fmt::Debug for WalletError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Display::fmt(self, out)
+    }
+}
+
+/// Returns the message of `error`, unless it may name a record. The name of a record shows which note or transfer is the owner's.
+fn without_keys(error: &StoreError) -> String {
+    match error {
+        StoreError::Storage(storage::Error::Corrupt { .. })
+        | StoreError::Damaged { .. }
+        | StoreError::Tree(_) => {
+            "the wallet's store is damaged: delete it, and build it again from the seed and the chain".to_owned()
+        }
+        other => other.to_string(),
+    }
+}
+
+impl From<StoreError> for WalletError {
+    fn from(error: StoreError) -> Self {
+        Self::Store(error)
     }
 }
 

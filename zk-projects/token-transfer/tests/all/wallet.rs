@@ -409,6 +409,7 @@ fn failed_rescan_keeps_the_wallets_notes() {
         matches!(error, WalletError::Store(StoreError::Damaged { .. })),
         "{error}"
     );
+    assert!(!error.to_string().contains("token/event"), "{error}");
     assert_eq!(ann.balance().unwrap(), 21);
     assert_eq!(
         (ann.notes().unwrap(), ann.history().unwrap()),
