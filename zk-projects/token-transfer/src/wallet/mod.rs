@@ -93,7 +93,7 @@ pub enum WalletError {
     },
     /// A note of the transfer in [`TransferRequest::replaces`] is spent.
     #[error(
-        "a note of the earlier transfer is spent: it or another attempt of this payment may have taken effect. Compare the event that spent the note with all attempts before you pay again"
+        "a note of the earlier transfer is spent: it or another attempt of this payment may have taken effect. Compare the event that spent the note with all attempts, and wait until it is final, before you pay again"
     )]
     ReplacedIsSpent,
     /// The transfer in [`TransferRequest::replaces`] was a deposit, or the chain has dropped its notes.
