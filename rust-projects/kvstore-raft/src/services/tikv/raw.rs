@@ -84,7 +84,7 @@ pub(super) async fn batch_get(
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
-    let (pairs, _) = look_in_turn(store, &*view, |view| {
+    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
         let mut pairs = Pairs::default();
         for key in &request.keys {
             if let Some(value) = value_of(view, key, now_ms)? {
@@ -255,7 +255,7 @@ pub(super) async fn scan(
     let range = admission.scan(range, direction)?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.limit, request.key_only);
-    let (pairs, _) = look_in_turn(store, &*view, |view| {
+    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
         let mut pairs = Pairs::default();
         pairs.scan(view, &range, direction, limit, key_only, store.now_ms())?;
         Ok(pairs)
@@ -281,7 +281,7 @@ pub(super) async fn batch_scan(
     let ranges = ranges.collect::<Result<Vec<_>>>()?;
     let view = store.view(admission.epoch()).await?;
     let (limit, key_only) = (request.each_limit, request.key_only);
-    let (pairs, _) = look_in_turn(store, &*view, |view| {
+    let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
         let mut pairs = Pairs::default();
         for range in &ranges {
             pairs.scan(view, range, direction, limit, key_only, store.now_ms())?;

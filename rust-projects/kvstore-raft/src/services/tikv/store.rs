@@ -41,7 +41,7 @@ use super::forward::LeaderChannel;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
 use super::waiters::Waiters;
-use super::work::{Memory, detached, look, look_in_turn, look_limited};
+use super::work::{Memory, detached, look, look_in_turn};
 use crate::base::metrics::Metrics;
 use crate::node::cluster_state::{Leadership, Shared, TikvClock};
 use crate::node::peers::MAX_MESSAGE_BYTES;
@@ -125,6 +125,8 @@ impl From<storage::Error> for Failure {
 const MAX_RESOLVING: usize = 32;
 /// Maximum number of long reads that change nothing. Each needs a thread.
 const MAX_LONG_READS: usize = 32;
+/// Maximum number of changes that read for a long time. Each needs a thread.
+const MAX_LONG_CHANGES: usize = 16;
 
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
@@ -137,6 +139,8 @@ pub(super) struct Store {
     /// Size of the values that the running requests have read, and of their changes and latches.
     pub(super) used_bytes: Arc<AtomicUsize>,
     pub(super) long_reads: Semaphore,
+    /// Changes have their own places for long reads, because they hold latches while they wait.
+    long_changes: Semaphore,
     pub(super) to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
     /// the time it takes its snapshot until it is applied.
@@ -205,6 +209,7 @@ impl Store {
             tickets: AtomicU64::new(1),
             used_bytes: Arc::default(),
             long_reads: Semaphore::new(MAX_LONG_READS),
+            long_changes: Semaphore::new(MAX_LONG_CHANGES),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
             resolving: Semaphore::new(MAX_RESOLVING),
@@ -331,7 +336,10 @@ impl Store {
         };
         safe_points(&*view)?.check(ts).map_err(Failure::Refused)?;
         let decide = |view: &dyn Reader| Ok(request.decide(MvccReader::new(view))?);
-        Ok(look_in_turn(self, &*view, decide).await?.0.reply)
+        Ok(look_in_turn(self, &self.long_reads, &*view, decide)
+            .await?
+            .0
+            .reply)
     }
 
     /// Registers a read, so that later commits without a second phase get a higher timestamp than the read. Waits for the commits in
@@ -465,8 +473,8 @@ impl Store {
         let decided = match reads {
             Reads::Unlimited => look(&*view, decide),
             Reads::Limited => {
-                let read = look_limited(self, &*view, |view| Ok(decide(view)));
-                read.and_then(|(decided, memory)| {
+                let read = look_in_turn(self, &self.long_changes, &*view, |view| Ok(decide(view)));
+                read.await.and_then(|(decided, memory)| {
                     // A refusal keeps the memory too, because it may list many locks.
                     let (memory, decided) = (held.memory.insert(memory), decided?);
                     // The changes and the latches wait for the log, even after the client has disconnected.

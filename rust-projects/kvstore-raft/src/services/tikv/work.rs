@@ -9,6 +9,7 @@ use bytes::Bytes;
 use percolator::{Column, LockInfo};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
 use tokio::runtime::{Handle, RuntimeFlavor};
+use tokio::sync::Semaphore;
 use tokio::task::block_in_place;
 
 use super::store::{Failure, Store};
@@ -121,26 +122,14 @@ impl Drop for Memory {
     }
 }
 
-/// Runs `work` as [`look`] does, and limits the bytes that it reads and its time.
+/// Runs `work` as [`look`] does, and limits the bytes that it reads and its time. A long read first waits for one of `places`.
 ///
 /// # Errors
-/// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after [`MAX_TIME`].
-pub(super) fn look_limited<T>(
-    store: &Store,
-    view: &dyn Reader,
-    work: impl Fn(&dyn Reader) -> Result<T, Failure>,
-) -> Result<(T, Memory), Failure> {
-    look(view, |view| {
-        limited(view, &store.used_bytes, MAX_TIME, &work)
-    })
-}
-
-/// Runs `work` as [`look_limited`] does, but a long read waits while too many others run. The caller must not hold latches.
-///
-/// # Errors
-/// Errors of [`look_limited`]; [`Failure::Busy`] after waiting for [`MAX_TIME`] behind the reads of other connections.
+/// Errors of [`Memory::add`] and of `work`; [`Failure::ReplyTooLong`] after reading for [`MAX_TIME`]; [`Failure::Busy`] after waiting for
+/// [`MAX_TIME`] behind the reads of other connections.
 pub(super) async fn look_in_turn<T>(
     store: &Store,
+    places: &Semaphore,
     view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, Failure>,
 ) -> Result<(T, Memory), Failure> {
@@ -149,7 +138,7 @@ pub(super) async fn look_in_turn<T>(
         return done;
     }
     let _own = long_read_of_connection().await;
-    let permit = tokio::time::timeout(MAX_TIME, store.long_reads.acquire()).await;
+    let permit = tokio::time::timeout(MAX_TIME, places.acquire()).await;
     let _permit = permit.map_err(|_| Failure::Busy)?;
     run_blocking(|| work(view))
 }
