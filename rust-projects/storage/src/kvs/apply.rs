@@ -14,6 +14,9 @@ use super::shared::{EngineInner, RangeDeletion, Writer, put_len, tombstone_len};
 use crate::batch::last_range_deletions;
 use crate::{Batch, Direction, KeyRange, Limits, Op, Result, Seq};
 
+/// Length in bytes up to which a key never makes its writer wait for compaction.
+const SHORT_KEY: usize = 256;
+
 /// The changes of one write.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum WriteInput<'a> {
@@ -35,6 +38,25 @@ impl WriteInput<'_> {
         match self {
             Self::Put { .. } => Purpose::Growth,
             Self::Batch(batch) => Purpose::of(batch),
+        }
+    }
+
+    /// Returns the total length of the keys that are set and have more than [`SHORT_KEY`] bytes.
+    pub(super) fn long_key_bytes(self) -> u64 {
+        let long = |key: &[u8]| {
+            if key.len() > SHORT_KEY {
+                key.len() as u64
+            } else {
+                0
+            }
+        };
+        let of_op = |op: &Op| match op {
+            Op::Put { key, .. } => long(key),
+            Op::Delete { .. } | Op::DeleteRange { .. } => 0,
+        };
+        match self {
+            Self::Put { key, .. } => long(key),
+            Self::Batch(batch) => batch.ops().iter().map(of_op).sum(),
         }
     }
 

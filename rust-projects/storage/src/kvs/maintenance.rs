@@ -19,6 +19,10 @@ const TICK: Duration = Duration::from_millis(100);
 const HURRY: u64 = 4;
 /// Amount of garbage, in segments, up to which compaction always has a speed limit.
 const BACKLOG_SEGMENTS: u64 = 8;
+/// Memory of deleted keys, in segments, from which writes of long keys wait for compaction: at most 1 µs for each byte of these keys.
+const DELETED_SEGMENTS: u64 = 4;
+/// Maximum time for which one write waits for compaction.
+const MAX_STALL: Duration = Duration::from_secs(3);
 /// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
 const RETRY: Duration = Duration::from_secs(1);
 
@@ -219,6 +223,29 @@ impl<'a> Pacer<'a> {
 }
 
 impl EngineInner {
+    /// Delays a write of `key_bytes` bytes of long keys while deleted keys take too much memory. Clients can create and delete long keys
+    /// faster than compaction removes them from the index. The delay is limited, because a snapshot can keep compaction from removing any.
+    pub(super) fn wait_for_compaction(&self, key_bytes: u64) {
+        if key_bytes == 0 || !self.options.background {
+            return;
+        }
+        let is_behind = || {
+            let memory = lock(&self.writer).key_memory;
+            memory.deleted
+                > memory
+                    .live
+                    .max(DELETED_SEGMENTS * self.options.segment_bytes)
+        };
+        let deadline = Instant::now() + Duration::from_micros(key_bytes).min(MAX_STALL);
+        while is_behind() && Instant::now() < deadline {
+            std::thread::sleep(
+                deadline
+                    .saturating_duration_since(Instant::now())
+                    .min(TICK / 10),
+            );
+        }
+    }
+
     /// Does all background work that is due: allocates the disk-space reserve, writes the hint files of sealed
     /// segments, and compacts until there is little garbage. `pace` limits the speed of compaction.
     pub(super) fn maintain(&self, is_idle: bool, pace: super::compaction::Pace<'_>) -> Result<()> {
@@ -270,6 +297,30 @@ mod tests {
     use crate::file::fault::{Fault, FaultFs, Operation};
     use crate::kvs::{LogEngine, Options};
     use crate::{Durability, Engine};
+
+    #[test]
+    fn writer_of_long_keys_waits_for_compaction() {
+        const SEGMENT_BYTES: u64 = 100_000;
+        let options = Options {
+            files: Arc::new(FaultFs::new()),
+            segment_bytes: SEGMENT_BYTES,
+            reserve_bytes: 0,
+            ..Options::default().with_sync(SyncPolicy::Never)
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        // The snapshot keeps compaction from removing the keys, so the last write waits for its whole time.
+        let keys: Vec<Vec<u8>> = (0..10).map(|number| vec![number; 50_000]).collect();
+        keys.iter().for_each(|key| engine.put(key, b"").unwrap());
+        let _snapshot = crate::Snapshots::snapshot(&engine).unwrap();
+        for key in &keys {
+            engine
+                .write(crate::Batch::new().delete(key.clone()))
+                .unwrap();
+        }
+        let began = Instant::now();
+        engine.put(&keys[0], b"").unwrap();
+        assert!(began.elapsed() >= Duration::from_micros(50_000));
+    }
 
     #[test]
     fn failed_background_work_is_retried_after_a_pause() {

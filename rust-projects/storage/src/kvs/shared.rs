@@ -258,6 +258,7 @@ impl EngineInner {
     /// Applies `work` and returns its position, without waiting for the disk.
     pub(super) fn submit(&self, work: WriteInput<'_>) -> Result<Seq> {
         work.check(&self.options.limits)?;
+        self.wait_for_compaction(work.long_key_bytes());
         let most = work.frame_bound();
         if !self.reserve.is_held() && work.purpose() == Purpose::Growth {
             self.resize_reserve()?;
