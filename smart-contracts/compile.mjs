@@ -52,7 +52,7 @@ for (const name of ["compile.mjs", ...Object.keys(sources)]) {
 const contracts = Object.values(result.contracts).flatMap(Object.entries);
 for (const [name, { abi, userdoc, evm }] of contracts.sort(([a], [b]) => (a < b ? -1 : 1))) {
   const [creation, runtime] = [evm.bytecode.object, evm.deployedBytecode.object];
-  if (creation === "" || abi.length === 0) continue; // an interface, an abstract contract, a library of internal functions
+  if (creation === "" || abi.every(({ type }) => type === "error")) continue; // an interface, an abstract contract, a library of internal functions
   if (runtime.length / 2 > SIZE_LIMIT) throw new Error(`${name} has ${runtime.length / 2} bytes of code, the limit is ${SIZE_LIMIT}`);
   // The signature of each error with its documentation, so that a program can explain a revert.
   const signatures = abi.filter(({ type }) => type === "error").map(({ name, inputs }) => `${name}(${inputs.map(({ type }) => type)})`);

@@ -11,6 +11,15 @@ sol! { #[sol(all_derives)] Mixer, "out/Mixer.json" }
 sol! { #[sol(all_derives)] ShieldedToken, "out/ShieldedToken.json" }
 sol! { #[sol(all_derives)] Registry, "out/Registry.json" }
 sol! { #[sol(all_derives)] Membership, "out/Membership.json" }
+sol! { #[sol(all_derives)] Roots, "out/Roots.json" }
+sol! { #[sol(all_derives)] Pass, "out/Pass.json" }
+sol! { #[sol(all_derives)] Vote, "out/Vote.json" }
+sol! { #[sol(all_derives)] Rollup, "out/Rollup.json" }
+sol! {
+    interface Validium {
+        function submitWithoutData(bytes calldata proof, uint256 newRoot) external;
+    }
+}
 sol! { #[sol(all_derives)] Verifier, "out/Verifier1.json" }
 sol! {
     #[sol(all_derives)]

@@ -10,7 +10,7 @@ use proof::solidity::{ExportError, Word, placeholders, words};
 use crate::contracts;
 
 /// Maximum number of public inputs for which a compiled template exists. Verifiers with more inputs must be exported as source.
-pub const MAX_INPUTS: usize = 4;
+pub const MAX_INPUTS: usize = 6;
 
 /// Number of times that the code contains each word of a key: in `verify` and in `keyHash`.
 const USES_OF_KEY: usize = 2;
@@ -44,6 +44,8 @@ pub fn creation_code(key: &VerifyingKey, origin: Origin) -> Result<Vec<u8>, Veri
         2 => contracts::VERIFIER_2,
         3 => contracts::VERIFIER_3,
         4 => contracts::VERIFIER_4,
+        5 => contracts::VERIFIER_5,
+        6 => contracts::VERIFIER_6,
         other => return Err(VerifierError::Inputs(other)),
     };
     let words = words(key, origin)?;

@@ -3,12 +3,17 @@ pragma solidity 0.8.37;
 
 import {MerkleTree} from "../MerkleTree.sol";
 import {Poseidon2} from "../generated/Poseidon2.sol";
+import {Poseidon3} from "../generated/Poseidon3.sol";
 import {Poseidon4} from "../generated/Poseidon4.sol";
 
 /// @title The hash libraries behind functions, for tests
 contract Hashes {
     function hash2(uint256 a, uint256 b) external pure returns (uint256) {
         return Poseidon2.hash(Poseidon2.constants(), a, b);
+    }
+
+    function hash3(uint256 a, uint256 b, uint256 c) external pure returns (uint256) {
+        return Poseidon3.hash(Poseidon3.constants(), a, b, c);
     }
 
     function hash4(uint256 a, uint256 b, uint256 c, uint256 d) external pure returns (uint256) {

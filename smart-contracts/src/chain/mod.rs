@@ -63,6 +63,9 @@ pub struct Block {
 pub struct Event {
     /// Number of the block that contains the event.
     pub block: u64,
+    /// Gas of the whole transaction that emitted the event. 0 in chains of earlier versions.
+    #[serde(default)]
+    pub gas: u64,
     /// The contract that emitted the event, and the event's topics and data.
     #[serde(flatten)]
     pub log: Log,
@@ -177,6 +180,11 @@ impl Chain {
     /// Sets the block of the next transactions.
     pub fn set_block(&mut self, block: Block) {
         self.block = block;
+    }
+
+    /// Moves the time of the next transactions forward by `seconds`.
+    pub fn skip_time(&mut self, seconds: u64) {
+        self.block.timestamp += seconds;
     }
 
     /// Returns all events of the chain in order.
@@ -403,7 +411,7 @@ impl Chain {
                 ..
             } => {
                 let block = self.block.number;
-                let events = logs.into_iter().map(|log| Event { block, log });
+                let events = logs.into_iter().map(|log| Event { block, gas, log });
                 let created = match &output {
                     Output::Create(_, address) => address.unwrap_or_default(),
                     Output::Call(_) => Address::ZERO,

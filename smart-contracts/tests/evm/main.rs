@@ -12,6 +12,7 @@ mod membership;
 mod mixer;
 mod poseidon;
 mod registry;
+mod roots;
 mod support;
 mod token;
 mod tree;

@@ -2,7 +2,7 @@
 
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_sol_types::SolValue;
-use smart_contracts::abi::{Membership, Verifier};
+use smart_contracts::abi::Membership;
 use smart_contracts::chain::{CallError, Chain, Receipt};
 use smart_contracts::contracts;
 
@@ -32,6 +32,7 @@ impl Scene {
         let inputs = [arbitrary(1), nullifier, scope, context(message)];
         Membership::signalCall {
             proof: Prover::of(4).prove_bytes(&inputs),
+            provedRoot: arbitrary(1),
             nullifier,
             topic: TOPIC,
             message: Bytes::from_static(message),
@@ -49,7 +50,6 @@ impl Scene {
 #[test]
 fn only_the_administrator_can_replace_the_tree_root() {
     let mut scene = scene();
-    let signal = scene.signal(arbitrary(2), b"yes");
     let change = Membership::setRootCall {
         root_: arbitrary(7),
     };
@@ -61,12 +61,11 @@ fn only_the_administrator_can_replace_the_tree_root() {
     assert_reverts(by_contract, &Membership::NotAdministrator);
     let beyond = Membership::setRootCall { root_: order() };
     let beyond = scene.chain.call(ALICE, scene.group, U256::ZERO, &beyond);
-    assert_reverts(beyond, &Membership::NotInField);
+    assert_reverts(beyond, &Membership::InvalidRoot);
     call(&mut scene.chain, scene.group, &change);
     let roots = scene
         .chain
         .events_of::<Membership::RootChanged>(scene.group);
     let roots: Vec<U256> = roots.map(|changed| changed.root).collect();
     assert_eq!(roots, [arbitrary(1), arbitrary(7)]);
-    assert_reverts(scene.send(&signal), &Verifier::ProofRejected);
 }

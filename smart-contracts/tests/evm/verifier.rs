@@ -322,9 +322,9 @@ fn keys_that_allow_forged_proofs_are_not_exported_as_contracts() {
         refused,
         ExportError::Key(KeyError::Identity(Element::Alpha))
     );
-    let large = Prover::of(5).verifying_key();
+    let large = Prover::of(7).verifying_key();
     assert_eq!(
         creation_code(&large, Origin::Insecure).unwrap_err(),
-        VerifierError::Inputs(5)
+        VerifierError::Inputs(7)
     );
 }

@@ -61,7 +61,7 @@ impl Variable {
     }
 
     /// Combines bits into a number, least significant bit first.
-    pub(crate) fn of_bits<'a>(bits: impl IntoIterator<Item = &'a Self>) -> Self {
+    pub fn of_bits<'a>(bits: impl IntoIterator<Item = &'a Self>) -> Self {
         let (mut number, mut weight) = (Self::constant(Fr::ZERO), Fr::ONE);
         for bit in bits {
             number.add_multiple(bit, weight);
@@ -291,6 +291,52 @@ impl CircuitBuilder {
                 Ok(product)
             }
         }
+    }
+
+    /// Returns `dividend / divisor`. Adds one variable and one constraint. If both are 0, the prover can choose the result, so the caller
+    /// must exclude this case.
+    ///
+    /// # Errors
+    ///
+    /// If arkworks' constraint system returns an error.
+    pub fn quotient(
+        &self,
+        dividend: &Variable,
+        divisor: &Variable,
+    ) -> Result<Variable, SynthesisError> {
+        let inverse = divisor.value.inverse().unwrap_or_default();
+        let quotient = self.private(dividend.value * inverse)?;
+        self.enforce_product(&quotient, divisor, dividend)?;
+        Ok(quotient)
+    }
+
+    /// Returns `if_one` if `bit` is 1, and `if_zero` if it is 0. Adds one constraint. The caller must constrain `bit` to these values.
+    ///
+    /// # Errors
+    ///
+    /// If arkworks' constraint system returns an error.
+    pub fn select(
+        &self,
+        bit: &Variable,
+        if_one: &Variable,
+        if_zero: &Variable,
+    ) -> Result<Variable, SynthesisError> {
+        Ok(self.product(&if_one.minus(if_zero), bit)?.plus(if_zero))
+    }
+
+    /// Returns 1 if `a` is 0, and 0 otherwise. Adds three constraints.
+    ///
+    /// # Errors
+    ///
+    /// If arkworks' constraint system returns an error.
+    pub fn is_zero(&self, a: &Variable) -> Result<Variable, SynthesisError> {
+        let zero = Variable::constant(Fr::ZERO);
+        let inverse = self.private(a.value.inverse().unwrap_or_default())?;
+        let is_zero = Variable::constant(Fr::ONE).minus(&self.product(a, &inverse)?);
+        self.enforce_product(a, &is_zero, &zero)?;
+        // Without this constraint, the prover could choose the inverse of 0.
+        self.enforce_product(&inverse, &is_zero, &zero)?;
+        Ok(is_zero)
     }
 
     /// Adds the constraint `a * b = c`.

@@ -6,11 +6,14 @@
 //! |---|---|---|
 //! | [`circuit`] | variables, sums, products, equalities: the language of the circuits | |
 //! | [`poseidon`] | a hash made for circuits, with circomlib's parameters | 213, 240, 261, 297 for 1 to 4 inputs |
-//! | [`merkle`] | incremental trees of arity 2 and 4, and a path in them | for each level those of a hash, and 2 (arity 2) or 5 (arity 4) |
+//! | [`merkle`] | trees of arity 2 and 4, a path in them, and the change of a leaf | for each level those of a hash, and 2 (arity 2) or 5 (arity 4) |
 //! | [`nullifier`] | numbers that mark a secret as used without showing it | those of the hash |
 //! | [`range`] | splits a number into bits: into n bits, which shows that the number is below 2^n, or into all 254 bits | n + 1, or 354 |
 //! | [`sha256`] | the hash that most other software uses | 31,000 for 64 bytes |
 //! | [`context`] | the arguments of a contract call, bound by one public input | 1 |
+//! | [`payload`] | any number of public values, bound by three public inputs | 42 for each value |
+//! | [`babyjubjub`] | an elliptic curve with EdDSA signatures and ElGamal encryption, as in circomlib | 3,909 for a signature |
+//! | [`identity`], [`encoding`] | a member's secret; numbers as bytes, and secrets as text | |
 //!
 //! # What it guarantees
 //!
@@ -22,10 +25,14 @@
 //!
 //! Native code does not run in constant time: run it only on the prover's own machine.
 
+pub mod babyjubjub;
 pub mod circuit;
 pub mod context;
+pub mod encoding;
+pub mod identity;
 pub mod merkle;
 pub mod nullifier;
+pub mod payload;
 pub mod poseidon;
 pub mod range;
 pub mod sha256;

@@ -13,13 +13,14 @@ use std::collections::BTreeSet;
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
+use gadgets::merkle::Tree;
 use gadgets::nullifier;
 use storage::Engine;
-use zk_store::{LocalTree, NullifierSet, StoreError, Transaction, TreeStore};
+use zk_store::{NullifierSet, StoreError, Transaction, TreeStore};
 
 use crate::history;
-use crate::identity::Identity;
 use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};
+use gadgets::identity::Identity;
 
 const LEAVES: TreeStore<3> = TreeStore::new("merkle/leaves", TREE);
 /// Maximum number of values that are recorded in one transaction, which then stays within the limits of every storage engine.
@@ -57,34 +58,6 @@ pub enum GroupError {
     /// The member has already sent a message for this subject (scope).
     #[error("public.nullifier: this member has already sent a message for this subject (scope)")]
     NullifierUsed,
-}
-
-/// The error for an invalid line in a file of leaves.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("line {line}: {problem}")]
-pub struct LeavesError {
-    /// Number of the line, from 1.
-    pub line: usize,
-    /// The reason why the line is not a valid number.
-    pub problem: proof::field_text::NumberError,
-}
-
-/// Reads the field elements in a file's text: one per line, decimal or hexadecimal with the prefix `0x`. Skips empty lines and lines that
-/// begin with `#`.
-///
-/// # Errors
-///
-/// [`LeavesError`].
-pub fn read_leaves(text: &str) -> Result<Vec<Fr>, LeavesError> {
-    let lines = text.lines().map(str::trim).enumerate();
-    let numbers = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
-    let read = numbers.map(|(index, line)| {
-        proof::field_text::parse(line).map_err(|problem| LeavesError {
-            line: index + 1,
-            problem,
-        })
-    });
-    read.collect()
 }
 
 /// The tree and the used nullifiers of a group, in a storage engine.
@@ -138,7 +111,7 @@ impl<E: Engine> Group<E> {
         }
         match self.load() {
             Err(GroupError::LeavesLost) => Ok(0),
-            tree => Ok(tree?.leaves().len() as u64),
+            tree => Ok(tree?.leaves()),
         }
     }
 
@@ -151,7 +124,7 @@ impl<E: Engine> Group<E> {
         let values = self.values.all(&self.engine)?;
         let tree = self.load()?;
         let members = tree
-            .leaves()
+            .all_leaves()
             .iter()
             .filter(|leaf| **leaf != Fr::ZERO && values.binary_search(leaf).is_err());
         Ok(members.count() as u64)
@@ -169,7 +142,7 @@ impl<E: Engine> Group<E> {
     }
 
     /// Reads the leaves of the root from the stored tree, or from the history if the tree does not contain them.
-    fn load(&self) -> Result<LocalTree<3>, GroupError> {
+    fn load(&self) -> Result<Tree<3>, GroupError> {
         let root = self.root()?;
         let loaded = LEAVES.load(&self.engine, root).or_else(|error| {
             if matches!(error, StoreError::Storage(_)) {
@@ -188,13 +161,14 @@ impl<E: Engine> Group<E> {
     }
 
     /// Removes leaves of value 0 from the end. They do not change the root, so the store could add them to move the next leaves.
-    fn without_trailing_zeros(&self, tree: LocalTree<3>) -> Result<LocalTree<3>, GroupError> {
-        if tree.leaves().last() != Some(&Fr::ZERO) {
+    fn without_trailing_zeros(&self, tree: Tree<3>) -> Result<Tree<3>, GroupError> {
+        if tree.all_leaves().last() != Some(&Fr::ZERO) {
             return Ok(tree);
         }
-        let last = tree.leaves().iter().rposition(|leaf| *leaf != Fr::ZERO);
+        let last = tree.all_leaves().iter().rposition(|leaf| *leaf != Fr::ZERO);
         let mut shorter = LEAVES.load(&self.engine, LEAVES.empty_root())?;
-        shorter.append(&tree.leaves()[..last.map_or(0, |last| last + 1)])?;
+        let kept = &tree.all_leaves()[..last.map_or(0, |last| last + 1)];
+        shorter.append(kept).map_err(StoreError::from)?;
         Ok(shorter)
     }
 
@@ -216,7 +190,7 @@ impl<E: Engine> Group<E> {
         if self.trusted_root.is_some() && !new.is_empty() {
             history::record(&self.engine, parent, &new, tree.root())?;
         }
-        LEAVES.follow(&self.engine, tree.leaves(), tree.root())?;
+        LEAVES.follow(&self.engine, tree.all_leaves(), tree.root())?;
         self.trusted_root = self.trusted_root.map(|_| tree.root());
         Ok(tree.root())
     }
@@ -240,9 +214,9 @@ impl<E: Engine> Group<E> {
         for tree in candidates {
             let found = tree.root();
             if found == root || (found != empty && self.earlier_roots.contains(&found)) {
-                history::record(&self.engine, empty, tree.leaves(), found)?;
-                LEAVES.follow(&self.engine, tree.leaves(), found)?;
-                let leaves = tree.leaves().len() as u64;
+                history::record(&self.engine, empty, tree.all_leaves(), found)?;
+                LEAVES.follow(&self.engine, tree.all_leaves(), found)?;
+                let leaves = tree.leaves();
                 return (found == root)
                     .then_some(root)
                     .ok_or(GroupError::PartlyRestored { leaves });
@@ -316,7 +290,7 @@ impl<E: Engine> Group<E> {
     fn find(&self, leaf: Fr) -> Result<(Fr, ValuePath), GroupError> {
         let tree = self.load()?;
         let path = tree.path_of(leaf).ok_or(GroupError::NotMember {
-            leaves: tree.leaves().len() as u64,
+            leaves: tree.leaves(),
         })?;
         let path = ValuePath {
             position: path.position,
@@ -347,10 +321,15 @@ impl<E: Engine> Group<E> {
 }
 
 /// Appends the leaves that are not 0 and not yet in the tree, and returns them.
-fn append_new(tree: &mut LocalTree<3>, leaves: &[Fr]) -> Result<Vec<Fr>, GroupError> {
-    let mut seen: BTreeSet<Fr> = tree.leaves().iter().copied().chain([Fr::ZERO]).collect();
+fn append_new(tree: &mut Tree<3>, leaves: &[Fr]) -> Result<Vec<Fr>, GroupError> {
+    let mut seen: BTreeSet<Fr> = tree
+        .all_leaves()
+        .iter()
+        .copied()
+        .chain([Fr::ZERO])
+        .collect();
     let mut new = leaves.to_vec();
     new.retain(|leaf| seen.insert(*leaf));
-    tree.append(&new)?;
+    tree.append(&new).map_err(StoreError::from)?;
     Ok(new)
 }

@@ -20,9 +20,9 @@ use smart_contracts::contracts::MEMBERSHIP;
 use smart_contracts::words::{number, proof_argument, word};
 use storage::Engine;
 
-use crate::identity::{number_of, scope_of};
+use crate::signal::{number_of, scope_of};
 use crate::statement::TREE;
-use crate::{Group, Identity, Membership, Public, PublicMembership, read_leaves};
+use crate::{Group, Identity, Membership, Public, PublicMembership};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -214,6 +214,15 @@ impl<'w> GroupContract<'w> {
             word(Tree::new(TREE).root()),
         );
         let address = devnet.contract("membership", MEMBERSHIP, &arguments)?;
+        if devnet
+            .chain()
+            .view(OPERATOR, address, &contract::graceCall {})
+            .is_err()
+        {
+            return Err(Error::new(
+                "the group's contract is from an earlier version: add the group's files again, in a new directory with --dir",
+            ));
+        }
         // The contract's root decides who is a member. Other stored leaves come from an intruder, or from an `add` that did not finish.
         let root = devnet
             .chain()
@@ -268,6 +277,7 @@ impl<'w> GroupContract<'w> {
     ) -> Result<u64> {
         let call = contract::signalCall {
             proof: proof_argument(&timed.proof),
+            provedRoot: word(public.root),
             nullifier: word(public.nullifier),
             topic: B256::from(keccak(topic.as_bytes())),
             message: Bytes::copy_from_slice(message.as_bytes()),
@@ -327,7 +337,7 @@ fn new_member(path: &Path) -> Result<NewMember> {
 
 /// Reads the leaves in a file.
 fn leaves_of(path: &Path) -> Result<Vec<Fr>> {
-    read_leaves(&devnet::read(path)?).map_err(Error::file(path))
+    proof::field_text::parse_lines(&devnet::read(path)?).map_err(Error::file(path))
 }
 
 /// Creates a group of ten members, and sends a message from one of them. The contract must refuse two attacks: a second message on the same

@@ -9,8 +9,9 @@
 use std::collections::BTreeSet;
 
 use ark_bn254::Fr;
+use gadgets::encoding::{number_bytes, read_number};
 use storage::{Direction, Engine, KeyRange};
-use zk_store::{StoreError, number_bytes, read_number};
+use zk_store::StoreError;
 
 /// Maximum number of leaves in one record, which then stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;

@@ -19,11 +19,11 @@ pub mod circuit;
 #[cfg(feature = "cli")]
 pub mod cli;
 mod history;
-pub mod identity;
+pub mod signal;
 pub mod statement;
 
-pub use app::{Group, GroupError, LeavesError, read_leaves};
-pub use identity::Identity;
-pub use statement::{Membership, Private, Public, PublicMembership, PublicValue, ValuePath};
+pub use app::{Group, GroupError};
 /// The error for a text that is not a valid identity.
-pub use zk_store::ChecksumTextError;
+pub use gadgets::encoding::ChecksumTextError;
+pub use gadgets::identity::Identity;
+pub use statement::{Membership, Private, Public, PublicMembership, PublicValue, ValuePath};

@@ -93,7 +93,7 @@ impl<E: Engine> Mixer<E> {
         // A note with another chain id can be in the tree, because a fork may change the id.
         let path = path.ok_or(match note.chain_id == call.chain_id {
             true => MixerError::NotDeposited {
-                known: tree.leaves().len() as u64,
+                known: tree.leaves(),
             },
             false => MixerError::ForeignNote,
         })?;

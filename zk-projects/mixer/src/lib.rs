@@ -24,7 +24,7 @@ pub mod note;
 pub mod statement;
 
 pub use app::{Mixer, MixerError};
+/// The error for a text that is not a valid note.
+pub use gadgets::encoding::ChecksumTextError;
 pub use note::Note;
 pub use statement::{ExtData, Private, Public, Withdraw};
-/// The error for a text that is not a valid note.
-pub use zk_store::ChecksumTextError;

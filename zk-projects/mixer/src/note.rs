@@ -1,6 +1,6 @@
 //! Notes: the secrets of a deposit, which the depositor must keep.
 //!
-//! As text a note is one word with a checksum ([`zk_store::encode_checksummed`]):
+//! As text a note is one word with a checksum ([`gadgets::encoding::encode_checksummed`]):
 //!
 //! ```text
 //! keyproof-mixer-1-<chain id, 8 bytes><contract, 20><nullifier, 32><secret, 32><checksum, 4>      in hexadecimal digits
@@ -13,12 +13,12 @@ use std::str::FromStr;
 use ark_bn254::Fr;
 use ark_ff::UniformRand;
 use ark_std::rand::{CryptoRng, RngCore};
+use gadgets::encoding::{
+    ChecksumTextError, decode_checksummed, encode_checksummed, number_bytes, read_number,
+};
 use gadgets::merkle::Path;
 use gadgets::poseidon::hash;
 use zeroize::{ZeroizeOnDrop, Zeroizing};
-use zk_store::{
-    ChecksumTextError, decode_checksummed, encode_checksummed, number_bytes, read_number,
-};
 
 use crate::statement::{ExtData, Private, Public};
 

@@ -11,8 +11,8 @@ use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, PrimeField};
 use ark_std::rand::{CryptoRng, RngCore};
 use gadgets::context::Word;
+use gadgets::encoding::{ChecksumTextError, decode_checksummed, encode_checksummed};
 use zeroize::Zeroizing;
-use zk_store::{ChecksumTextError, decode_checksummed, encode_checksummed};
 
 use crate::statement::{Action, Challenge, Private, Public, identity, user_word};
 

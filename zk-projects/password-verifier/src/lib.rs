@@ -22,7 +22,7 @@ pub mod registry;
 pub mod statement;
 
 pub use client::{ClientError, Cost, Intent, KeyFile, Registration, Secrets};
+/// The error for a text that is not a valid key file.
+pub use gadgets::encoding::ChecksumTextError;
 pub use registry::{LoginError, Registry};
 pub use statement::{Action, Challenge, Login, Private, Public, user_word};
-/// The error for a text that is not a valid key file.
-pub use zk_store::ChecksumTextError;

@@ -120,7 +120,7 @@ impl Challenge {
     pub fn context(&self) -> Fr {
         let (purpose, action) = match self.action {
             Action::Login(action) => (0, action),
-            Action::Change(commitment) => (1, zk_store::number_bytes(commitment)),
+            Action::Change(commitment) => (1, gadgets::encoding::number_bytes(commitment)),
         };
         context::hash(&[
             abi_encode_uint(self.chain_id.into()),

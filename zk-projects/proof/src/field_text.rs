@@ -66,6 +66,34 @@ pub fn parse<F: Number>(text: &str) -> Result<F, NumberError> {
     }
 }
 
+/// The error for an invalid line in a file of numbers.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("line {line}: {problem}")]
+pub struct LineError {
+    /// Number of the line, from 1.
+    pub line: usize,
+    /// The reason why the line is not a valid number.
+    pub problem: NumberError,
+}
+
+/// Reads the field elements in a file's text: one per line, decimal or hexadecimal with the prefix `0x`. Skips empty lines and lines that
+/// begin with `#`.
+///
+/// # Errors
+///
+/// [`LineError`].
+pub fn parse_lines(text: &str) -> Result<Vec<Fr>, LineError> {
+    let lines = text.lines().map(str::trim).enumerate();
+    let numbers = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    let read = numbers.map(|(index, line)| {
+        parse(line).map_err(|problem| LineError {
+            line: index + 1,
+            problem,
+        })
+    });
+    read.collect()
+}
+
 fn parse_digits<F: Number>(text: &str, radix: u32) -> Result<F, NumberError> {
     if text.is_empty() {
         return Err(NumberError::Malformed);

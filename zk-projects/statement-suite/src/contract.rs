@@ -70,15 +70,27 @@ impl<S: R1csCircuit> ContractFixture<S> {
         for person in [ALICE, BOB] {
             chain.fund(person, U256::from(WEI));
         }
-        let code = verifier::creation_code(&prover.key().verifying, Origin::Insecure);
-        let code = code.expect("the key is sound and has few inputs");
-        let receipt = chain.deploy(ALICE, &code, &[]);
         Self {
-            verifier: receipt.expect("the verifier is deployed").created,
+            verifier: deploy_verifier(&mut chain, &prover),
             chain,
             prover,
             statement: PhantomData,
         }
+    }
+
+    /// Deploys the verifier on another chain, and returns its address.
+    ///
+    /// # Panics
+    ///
+    /// If the deployment fails.
+    pub fn deploy_verifier(&self, chain: &mut Chain) -> Address {
+        deploy_verifier(chain, &self.prover)
+    }
+
+    /// Returns the prover.
+    #[must_use]
+    pub fn prover(&self) -> &Prover {
+        &self.prover
     }
 
     /// Returns a copy of the chain, which contains only the verifier.
@@ -102,6 +114,29 @@ impl<S: R1csCircuit> ContractFixture<S> {
     pub fn prove(&self, public: &S::Public, private: &S::Private) -> Bytes {
         proof_argument(&crate::prove::<S>(&self.prover, public, private))
     }
+}
+
+fn deploy_verifier(chain: &mut Chain, prover: &Prover) -> Address {
+    let code = verifier::creation_code(&prover.key().verifying, Origin::Insecure);
+    let receipt = chain.deploy(
+        ALICE,
+        &code.expect("the key is sound and has few inputs"),
+        &[],
+    );
+    receipt.expect("the verifier is deployed").created
+}
+
+/// Compares the gas of a call with the figure in the application's README. Zero bytes in a call cost less, so the gas varies a little.
+///
+/// # Panics
+///
+/// If the difference is more than 200 gas.
+#[track_caller]
+pub fn assert_gas(gas: u64, documented: u64) {
+    assert!(
+        gas.abs_diff(documented) <= 200,
+        "the call takes {gas} gas, but {documented} are documented"
+    );
 }
 
 /// Deploys a contract with the arguments of its constructor.

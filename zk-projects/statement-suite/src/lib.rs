@@ -36,9 +36,33 @@ mod stored;
 ///     computed: ["root", "nullifier_hash"]      // public inputs that the private ones determine
 /// }
 /// ```
+///
+/// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see [`only_curve_divisions_are_undecided`]. Its
+/// tests with a contract create the real proofs, because its key takes seconds.
 #[macro_export]
 macro_rules! statement_tests {
     ($statement:ty, constraints: $count:expr, digest: $digest:expr, computed: $computed:expr $(,)?) => {
+        $crate::statement_tests!(@common $statement, $count, $digest);
+
+        #[test]
+        fn inputs_determine_every_wire() {
+            $crate::inputs_determine_every_wire::<$statement>(&$computed);
+        }
+
+        #[test]
+        fn proof_verifies_only_with_its_own_public_inputs() {
+            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>(&$crate::Groth16);
+        }
+    };
+    ($statement:ty, constraints: $count:expr, digest: $digest:expr, uses_curve $(,)?) => {
+        $crate::statement_tests!(@common $statement, $count, $digest);
+
+        #[test]
+        fn only_curve_divisions_are_undecided() {
+            $crate::only_curve_divisions_are_undecided::<$statement>();
+        }
+    };
+    (@common $statement:ty, $count:expr, $digest:expr) => {
         #[test]
         fn example_inputs_are_accepted() {
             $crate::example_inputs_are_accepted::<$statement>();
@@ -63,22 +87,12 @@ macro_rules! statement_tests {
         fn every_changed_public_input_is_refused() {
             $crate::changed_public_inputs_are_refused::<$statement>();
         }
-
-        #[test]
-        fn inputs_determine_every_wire() {
-            $crate::inputs_determine_every_wire::<$statement>(&$computed);
-        }
-
-        #[test]
-        fn proof_verifies_only_with_its_own_public_inputs() {
-            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>(&$crate::Groth16);
-        }
     };
 }
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
-use circuit_audit::{AuditOptions, LocalSearch, audit, redundant};
+use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit, redundant};
 use proof::circuit::{R1csCircuit, constraints, witness};
 use proof::prove::Prover;
 use proof::r1cs::R1cs;
@@ -179,7 +193,7 @@ pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &s
     );
 }
 
-/// Checks that the JSON document contains the statement's public inputs in the declared order, that there are at most four, and that each
+/// Checks that the JSON document contains the statement's public inputs in the declared order, that a verifier contract exists for their number, and that each
 /// can be any field element.
 ///
 /// # Panics
@@ -188,7 +202,10 @@ pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &s
 pub fn json_has_the_public_inputs_in_declared_order<S: Statement>() {
     let (public, _) = sample::<S>(0);
     let names: Vec<&str> = S::PUBLIC_INPUTS.iter().map(|input| input.name).collect();
-    assert!(names.len() <= 4, "there are more than four public inputs");
+    assert!(
+        names.len() <= smart_contracts::verifier::MAX_INPUTS,
+        "too many public inputs"
+    );
     let numbers = S::public_inputs(&public);
     assert_eq!(numbers.len(), names.len());
     let text = serde_json::to_string(&public).expect("public inputs are JSON");
@@ -321,6 +338,28 @@ pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
         .map(|wire| report.names[wire].as_str())
         .collect();
     assert_eq!(names, computed, "{report}");
+}
+
+/// Audits a circuit with points of Baby Jubjub. The audit cannot prove that the divisions of the curve's formulas are never 0 / 0, which
+/// `gadgets::babyjubjub::Multiples` explains instead. It must find no other gap, and no second witness.
+///
+/// # Panics
+///
+/// If the prover may be able to choose another wire. The message contains the audit's report.
+pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
+    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
+    let report = audit(
+        &constraints,
+        &AuditOptions::of_statement::<S>(),
+        Some(&wires),
+    );
+    let report = report.expect("the sample satisfies the constraints");
+    let is_division = |rule| matches!(rule, MissingRule::Division | MissingRule::CurveSlope);
+    assert!(
+        report.findings.is_empty() && report.gaps.iter().all(|gap| is_division(gap.rule)),
+        "{report}"
+    );
+    assert_eq!(report.local_search, LocalSearch::NoneFound);
 }
 
 /// Checks that no constraint follows from the others. Do not use this check for circuits that split numbers into bits: there it also

@@ -1,10 +1,10 @@
-//! Storage of the zero-knowledge applications: Merkle trees with their roots, sets of numbers, and secrets as text.
+//! Storage of the zero-knowledge applications: Merkle trees with their roots, and sets of numbers.
 //!
 //! # What it is
 //!
 //! [`TreeStore`] stores a tree of [`gadgets::merkle`] in an engine of `storage`; [`NullifierSet`] stores used nullifiers and other numbers.
-//! A [`Transaction`] collects changes and reads its own writes, so that related changes are stored together or not at all. [`LocalTree`] is
-//! a verified copy of a stored tree in memory. [`claim()`] lets only one of several processes use a nonce, a name or a nullifier.
+//! A [`Transaction`] collects changes and reads its own writes, so that related changes are stored together or not at all.
+//! [`claim()`] lets only one of several processes use a nonce, a name or a nullifier.
 //!
 //! # What it guarantees
 //!
@@ -32,15 +32,13 @@
 
 mod claim;
 mod numbers;
-mod text;
 mod transaction;
 mod tree;
 
 pub use claim::claim;
-pub use numbers::{NullifierSet, number_bytes, read_number};
-pub use text::{ChecksumTextError, decode_checksummed, encode_checksummed};
+pub use numbers::NullifierSet;
 pub use transaction::Transaction;
-pub use tree::{LocalTree, TreeStore};
+pub use tree::TreeStore;
 
 use gadgets::merkle::MerkleError;
 
@@ -78,6 +76,12 @@ impl StoreError {
         Self::Damaged {
             key: key.escape_ascii().to_string(),
         }
+    }
+}
+
+impl From<MerkleError<std::convert::Infallible>> for StoreError {
+    fn from(error: MerkleError<std::convert::Infallible>) -> Self {
+        Self::Tree(error)
     }
 }
 

@@ -1,26 +1,10 @@
-//! Field elements as keys and values in a storage engine.
+//! Sets of field elements in a storage engine.
 
 use ark_bn254::Fr;
-use ark_ff::{BigInteger, PrimeField};
+use gadgets::encoding::{number_bytes, read_number};
 use storage::{Direction, Engine, KeyRange, Reader};
 
 use crate::{StoreError, Transaction, claim};
-
-/// Returns a number as 32 bytes, big-endian, so that keys are in numeric order.
-#[must_use]
-pub fn number_bytes(number: Fr) -> [u8; 32] {
-    let mut bytes = [0; 32];
-    bytes.copy_from_slice(&number.into_bigint().to_bytes_be());
-    bytes
-}
-
-/// Reads a number that [`number_bytes`] wrote. Returns `None` for other lengths and for numbers that are not below r.
-#[must_use]
-pub fn read_number(bytes: &[u8]) -> Option<Fr> {
-    let mut little: [u8; 32] = bytes.try_into().ok()?;
-    little.reverse();
-    bn254::curve::read_plain(&little).ok()
-}
 
 /// A set of numbers, such as used nullifiers.
 #[derive(Debug, Clone)]

@@ -1,11 +1,10 @@
 //! A Merkle tree in a storage engine.
 
 use ark_bn254::Fr;
+use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::{MerkleError, MerkleParams, Path, Tree};
-use gadgets::poseidon::hash;
 use storage::{Direction, Engine, KeyRange, Reader};
 
-use crate::numbers::{number_bytes, read_number};
 use crate::{StoreError, Transaction};
 
 /// Maximum number of leaves that [`TreeStore::follow`] adds in one transaction. Such a transaction, which also contains the new inner
@@ -99,21 +98,13 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     ) -> Result<Fr, StoreError> {
         let path = self.path(transaction, position)?;
         self.forget_roots_after(transaction, position)?;
-        let (mut position, mut node) = (position, leaf);
-        for (level, siblings) in (0..).zip(path.siblings) {
-            transaction.put(self.node_key(level, position), number_bytes(node).to_vec());
-            let arity = SIBLINGS as u64 + 1;
-            let mut children = siblings.to_vec();
-            children.insert((position % arity) as usize, node);
-            (position, node) = (position / arity, hash(&children));
+        for node in path.nodes(leaf) {
+            let key = self.node_key(node.level, node.position);
+            transaction.put(key, number_bytes(node.value).to_vec());
         }
-        transaction.put(
-            self.node_key(self.shape.depth(), 0),
-            number_bytes(node).to_vec(),
-        );
-        let count = self.leaves(transaction)?;
-        self.put_count(transaction, count, node);
-        Ok(node)
+        let (count, root) = (self.leaves(transaction)?, self.root(transaction)?);
+        self.put_count(transaction, count, root);
+        Ok(root)
     }
 
     /// Removes all leaves after the first `count`. Roots that contain a removed leaf are no longer known.
@@ -189,12 +180,9 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
     /// # Errors
     ///
     /// [`StoreError::WrongRoot`] if the stored leaves do not lead to `root`. Also if the engine fails or a stored value is damaged.
-    pub fn load(&self, reader: &impl Reader, root: Fr) -> Result<LocalTree<SIBLINGS>, StoreError> {
+    pub fn load(&self, reader: &impl Reader, root: Fr) -> Result<Tree<SIBLINGS>, StoreError> {
         let count = self.leaf_count_at_root(reader, root)?.unwrap_or(0);
-        let mut local = LocalTree {
-            leaves: Vec::new(),
-            tree: Tree::new(self.shape),
-        };
+        let mut local = Tree::new(self.shape);
         local.append(&self.first_leaves(reader, count)?)?;
         match local.root() == root {
             true => Ok(local),
@@ -294,45 +282,6 @@ impl<const SIBLINGS: usize> TreeStore<SIBLINGS> {
         };
         let number = read_number(&value).ok_or_else(|| StoreError::damaged(&key))?;
         Ok(Some(number))
-    }
-}
-
-/// A copy of a stored tree in memory: see [`TreeStore::load`].
-#[derive(Debug, Clone)]
-pub struct LocalTree<const SIBLINGS: usize> {
-    leaves: Vec<Fr>,
-    tree: Tree<SIBLINGS>,
-}
-
-impl<const SIBLINGS: usize> LocalTree<SIBLINGS> {
-    /// Returns all leaves in order.
-    #[must_use]
-    pub fn leaves(&self) -> &[Fr] {
-        &self.leaves
-    }
-
-    /// Returns the root.
-    #[must_use]
-    pub fn root(&self) -> Fr {
-        self.tree.root()
-    }
-
-    /// Returns the path of the first leaf that equals `leaf`, or `None` if the tree does not contain it.
-    #[must_use]
-    pub fn path_of(&self, leaf: Fr) -> Option<Path<SIBLINGS>> {
-        let position = self.leaves.iter().position(|found| *found == leaf)?;
-        self.tree.path(position as u64).ok()
-    }
-
-    /// Appends leaves to this copy. [`TreeStore::follow`] stores them.
-    ///
-    /// # Errors
-    ///
-    /// If the tree is full.
-    pub fn append(&mut self, leaves: &[Fr]) -> Result<(), StoreError> {
-        self.tree.append(leaves).map_err(StoreError::Tree)?;
-        self.leaves.extend(leaves);
-        Ok(())
     }
 }
 

@@ -3,10 +3,11 @@
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
 use ark_bn254::Fr;
+use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::{Quaternary, Tree};
 use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
-use zk_store::{NullifierSet, StoreError, Transaction, TreeStore, number_bytes, read_number};
+use zk_store::{NullifierSet, StoreError, Transaction, TreeStore};
 
 const SHAPE: Quaternary = Quaternary::new(3);
 const TREE: TreeStore<3> = TreeStore::new("tree", SHAPE);
@@ -86,7 +87,7 @@ fn tree_follows_a_list_whose_last_leaves_were_replaced() {
         for (position, leaf) in (0..).zip(&leaves) {
             assert_eq!(TREE.path(&engine, position).unwrap().root(*leaf), root);
         }
-        assert_eq!(TREE.load(&engine, root).unwrap().leaves(), leaves);
+        assert_eq!(TREE.load(&engine, root).unwrap().all_leaves(), leaves);
         let is_known = TREE.leaf_count_at_root(&engine, old).unwrap().is_some();
         assert_eq!(is_known, kept == 20);
     }

@@ -15,6 +15,7 @@ use devnet::{
     Report, Result, TimedProof, Unechoed, milliseconds, parse_address, read_secret_text,
 };
 use gadgets::context::keccak;
+use gadgets::encoding::{decode_checksummed, encode_checksummed};
 use gadgets::merkle::Tree;
 use serde::Serialize;
 use smart_contracts::abi::{DemoToken, ShieldedToken as contract};
@@ -22,7 +23,6 @@ use smart_contracts::contracts::{DEMO_TOKEN, SHIELDED_TOKEN};
 use smart_contracts::words::{number, proof_argument, word};
 use storage::kvs::LogEngine;
 use zeroize::Zeroizing;
-use zk_store::{decode_checksummed, encode_checksummed};
 
 use crate::statement::TREE;
 use crate::{

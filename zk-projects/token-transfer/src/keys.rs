@@ -10,7 +10,7 @@
 //! A seed has different keys in each pool. Otherwise a sender could create the same note in two pools, and recognise its nullifier.
 //!
 //! As text an address is `keyproof-token-2-<owner, 32 bytes><view, 32><pool, 28><checksum, 4>` in hexadecimal digits
-//! ([`zk_store::encode_checksummed`]).
+//! ([`gadgets::encoding::encode_checksummed`]).
 
 use std::fmt;
 use std::str::FromStr;
@@ -19,11 +19,11 @@ use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use ark_std::rand::{CryptoRng, RngCore};
 use gadgets::context::keccak;
-use x25519_dalek::{PublicKey, StaticSecret};
-use zeroize::{ZeroizeOnDrop, Zeroizing};
-use zk_store::{
+use gadgets::encoding::{
     ChecksumTextError, decode_checksummed, encode_checksummed, number_bytes, read_number,
 };
+use x25519_dalek::{PublicKey, StaticSecret};
+use zeroize::{ZeroizeOnDrop, Zeroizing};
 
 use crate::statement::public_key;
 

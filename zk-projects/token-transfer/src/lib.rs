@@ -24,9 +24,9 @@ pub mod note;
 pub mod statement;
 pub mod wallet;
 
+/// The error for a text that is not a valid address or seed.
+pub use gadgets::encoding::ChecksumTextError;
 pub use keys::{Address, Keys, Pool};
 pub use note::Note;
 pub use statement::{ExtData, Input, JoinSplit, Output, Private, Public};
 pub use wallet::{Event, PreparedTransfer, TransferRequest, Wallet, WalletError};
-/// The error for a text that is not a valid address or seed.
-pub use zk_store::ChecksumTextError;

@@ -19,9 +19,9 @@ use ark_std::rand::{CryptoRng, RngCore};
 use chacha20poly1305::aead::{Aead, Payload};
 use chacha20poly1305::{ChaCha20Poly1305, KeyInit, Nonce};
 use gadgets::context::keccak;
+use gadgets::encoding::{number_bytes, read_number};
 use x25519_dalek::{PublicKey, SharedSecret, StaticSecret};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
-use zk_store::{number_bytes, read_number};
 
 use crate::keys::{Address, Keys};
 use crate::statement::{Output, commitment};

@@ -1,9 +1,8 @@
 //! The proof systems that are separate programs, so that `zk-prove` does not depend on their libraries.
 
-use std::env;
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use clap::Args;
@@ -26,20 +25,9 @@ pub(crate) fn workspace(command: &str) -> &'static str {
     }
 }
 
-/// Returns the path of the program for `zk-prove COMMAND`. Looks beside this program, then in the repository in which this program was
-/// built, then in `PATH`.
+/// Returns the path of the program for `zk-prove COMMAND`.
 pub(crate) fn find(command: &'static str) -> Result<PathBuf, CliError> {
-    let own = env::current_exe().unwrap_or_default();
-    let beside = own.parent().map(Path::to_owned);
-    let target = own.ancestors().nth(2).filter(|dir| dir.ends_with("target"));
-    let built = target.map(|dir| dir.with_file_name("zk-projects/systems/target/release"));
-    let path = env::var_os("PATH").unwrap_or_default();
-    let installed = env::split_paths(&path).filter(|dir| dir.is_absolute());
-    let directories = beside.into_iter().chain(built).chain(installed);
-    directories
-        .map(|dir| dir.join(format!("zk-prove-{command}")))
-        .find(|program| program.is_file())
-        .ok_or(CliError::NotBuilt(command))
+    devnet::find_program(command).ok_or(CliError::NotBuilt(command))
 }
 
 /// Replaces this process with the program for `zk-prove COMMAND`. Returns only if that fails.

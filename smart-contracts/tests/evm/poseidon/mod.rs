@@ -33,7 +33,7 @@ fn poseidon_hash_in_recurrence_form_equals_the_standard_hash() {
 
 #[test]
 fn poseidon_contract_sources_match_their_generator() {
-    for inputs in [2, 4] {
+    for inputs in 2..=4 {
         let path = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
             .join(format!("contracts/generated/Poseidon{inputs}.sol"));
         let source = solidity::source(inputs);
@@ -61,6 +61,8 @@ fn poseidon_contract_gives_the_same_hash_as_rust_code() {
         let [a, b, c, d] = case.map(word);
         let two = view(&chain, hashes, &Hashes::hash2Call { a, b });
         assert_eq!(number(two), poseidon::hash(&case[..2]));
+        let three = view(&chain, hashes, &Hashes::hash3Call { a, b, c });
+        assert_eq!(number(three), poseidon::hash(&case[..3]));
         let four = view(&chain, hashes, &Hashes::hash4Call { a, b, c, d });
         assert_eq!(number(four), poseidon::hash(&case));
     }

@@ -17,7 +17,7 @@ const DEPTH: usize = 10;
 /// Returns the number of partial rounds in one iteration of the contract's loop. The total number of partial rounds must be a multiple of
 /// this number.
 fn rounds_per_turn(inputs: usize) -> usize {
-    if inputs == 4 { 4 } else { 3 }
+    if inputs == 2 { 3 } else { 4 }
 }
 
 pub(crate) fn source(inputs: usize) -> String {

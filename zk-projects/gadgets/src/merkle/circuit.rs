@@ -83,13 +83,55 @@ pub fn path_root(
 ) -> Result<Variable, SynthesisError> {
     let mut node = leaf.clone();
     for (bits, children) in path.bits.iter().zip(&path.children) {
-        for bit in bits {
-            circuit.enforce_boolean(bit)?;
-        }
-        enforce_selected(circuit, bits, children, &node)?;
-        node = hash_variables(circuit, children)?;
+        node = parent(circuit, bits, children, &node)?;
     }
     Ok(node)
+}
+
+/// Replaces the leaf `old` by `new`, and returns the roots before and after the change. `path` must have been allocated with `old`.
+///
+/// # Errors
+///
+/// If arkworks' constraint system returns an error.
+pub fn update_roots(
+    circuit: &CircuitBuilder,
+    old: &Variable,
+    new: &Variable,
+    path: &PathVariables,
+) -> Result<[Variable; 2], SynthesisError> {
+    let (mut old, mut new) = (old.clone(), new.clone());
+    for (bits, children) in path.bits.iter().zip(&path.children) {
+        // Move the difference of the two nodes to the selected child, one bit at a time. The changes of the other children are 0.
+        let mut changes = vec![new.minus(&old)];
+        for bit in bits {
+            let moved = changes.iter().map(|change| circuit.product(change, bit));
+            let moved: Vec<Variable> = moved.collect::<Result<_, _>>()?;
+            let kept = changes
+                .iter()
+                .zip(&moved)
+                .map(|(all, part)| all.minus(part));
+            changes = kept.chain(moved.iter().cloned()).collect();
+        }
+        let changed = children.iter().zip(&changes);
+        let changed: Vec<Variable> = changed.map(|(child, change)| child.plus(change)).collect();
+        old = parent(circuit, bits, children, &old)?;
+        new = hash_variables(circuit, &changed)?;
+    }
+    Ok([old, new])
+}
+
+/// Constrains `node` to be the child that `bits` select, and returns the hash of all children.
+fn parent(
+    circuit: &CircuitBuilder,
+    bits: &[Variable],
+    children: &[Variable],
+    node: &Variable,
+) -> Result<Variable, SynthesisError> {
+    for bit in bits {
+        circuit.enforce_boolean(bit)?;
+    }
+    enforce_selected(circuit, bits, children, node)?;
+    hash_variables(circuit, children)
 }
 
 /// Constrains `node` to be equal to the child whose index has the bits `bits`.

@@ -1,10 +1,10 @@
-//! Merkle trees of fixed depth that grow by appending.
+//! Merkle trees of fixed depth.
 //!
 //! # What it is
 //!
 //! A node is the [`hash`] of its two or four children. A missing leaf is 0, so that the root of an empty tree of each height is known.
 //! [`MerkleParams`] computes which nodes an append writes and which siblings a path has. The caller stores the nodes; [`Tree`] keeps them in
-//! memory. [`path_root`] is the circuit.
+//! memory. [`path_root`] proves a leaf in a circuit, and [`update_roots`] its change.
 //!
 //! # What it guarantees
 //!
@@ -13,7 +13,7 @@
 //!
 //! # Limits
 //!
-//! Leaves cannot be changed or removed. Every tree that is not full contains 0: a statement must not accept 0 as a leaf.
+//! To remove a leaf, set it to 0. Every tree that is not full contains 0: a statement must not accept 0 as a leaf.
 //!
 //! # How it works
 //!
@@ -30,15 +30,15 @@
 
 mod circuit;
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::sync::OnceLock;
 
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 
-pub use circuit::{PathVariables, path_root};
+pub use circuit::{PathVariables, path_root, update_roots};
 
+use crate::encoding::{number_bytes, read_number};
 use crate::poseidon::hash;
 
 /// A tree in which each node has two children.
@@ -297,6 +297,19 @@ impl<const SIBLINGS: usize> Path<SIBLINGS> {
         rows.last().map_or(leaf, |row| hash(row))
     }
 
+    /// Returns the nodes to write when the path's leaf is replaced by `leaf`, ordered by level, the root last.
+    #[must_use]
+    pub fn nodes(&self, leaf: Fr) -> Vec<Node> {
+        let parents = self.children(leaf).into_iter().map(|row| hash(&row));
+        let values = (0..).zip(std::iter::once(leaf).chain(parents));
+        let nodes = values.map(|(level, value)| Node {
+            level,
+            position: self.position >> (level * MerkleParams::<SIBLINGS>::BITS),
+            value,
+        });
+        nodes.collect()
+    }
+
     /// Returns the children of each node on the path, from the bottom up.
     fn children(&self, leaf: Fr) -> Vec<Vec<Fr>> {
         let mut node = leaf;
@@ -316,33 +329,36 @@ impl<const SIBLINGS: usize> Path<SIBLINGS> {
 #[derive(Debug, Clone)]
 pub struct Tree<const SIBLINGS: usize> {
     shape: MerkleParams<SIBLINGS>,
-    leaves: u64,
-    nodes: BTreeMap<(u32, u64), Fr>,
+    /// For each level, from the leaves up: the nodes that are above at least one leaf.
+    levels: Vec<Vec<Fr>>,
 }
 
 impl<const SIBLINGS: usize> Tree<SIBLINGS> {
     /// Creates an empty tree.
     #[must_use]
     pub fn new(shape: MerkleParams<SIBLINGS>) -> Self {
-        Self {
-            shape,
-            leaves: 0,
-            nodes: BTreeMap::new(),
-        }
+        let levels = vec![Vec::new(); shape.depth as usize + 1];
+        Self { shape, levels }
     }
 
     /// Returns the number of leaves.
     #[must_use]
     pub fn leaves(&self) -> u64 {
-        self.leaves
+        self.levels[0].len() as u64
+    }
+
+    /// Returns all leaves in order.
+    #[must_use]
+    pub fn all_leaves(&self) -> &[Fr] {
+        &self.levels[0]
     }
 
     /// Returns the root.
     #[must_use]
     pub fn root(&self) -> Fr {
-        let depth = self.shape.depth;
-        let root = self.nodes.get(&(depth, 0)).copied();
-        root.unwrap_or_else(|| self.shape.empty_subtree_roots()[depth as usize])
+        let depth = self.shape.depth as usize;
+        let root = self.levels[depth].first().copied();
+        root.unwrap_or_else(|| self.shape.empty_subtree_roots()[depth])
     }
 
     /// Appends leaves and returns the position of the first one.
@@ -351,14 +367,25 @@ impl<const SIBLINGS: usize> Tree<SIBLINGS> {
     ///
     /// [`MerkleError::Full`].
     pub fn append(&mut self, leaves: &[Fr]) -> Result<u64, MerkleError<Infallible>> {
-        let node = |level, position| Ok(self.nodes.get(&(level, position)).copied());
-        let nodes = self.shape.append(self.leaves, leaves, node)?;
-        let placed = nodes.into_iter();
-        self.nodes
-            .extend(placed.map(|node| ((node.level, node.position), node.value)));
-        let first = self.leaves;
-        self.leaves += leaves.len() as u64;
+        let first = self.leaves();
+        let node = |level, position| Ok(self.node(level, position));
+        self.write(self.shape.append(first, leaves, node)?);
         Ok(first)
+    }
+
+    /// Replaces a leaf, and returns its path, which does not change.
+    ///
+    /// # Errors
+    ///
+    /// [`MerkleError::NoLeaf`].
+    pub fn set(
+        &mut self,
+        position: u64,
+        leaf: Fr,
+    ) -> Result<Path<SIBLINGS>, MerkleError<Infallible>> {
+        let path = self.path(position)?;
+        self.write(path.nodes(leaf));
+        Ok(path)
     }
 
     /// Returns the path of a leaf.
@@ -367,7 +394,54 @@ impl<const SIBLINGS: usize> Tree<SIBLINGS> {
     ///
     /// [`MerkleError::NoLeaf`].
     pub fn path(&self, position: u64) -> Result<Path<SIBLINGS>, MerkleError<Infallible>> {
-        let node = |level, position| Ok(self.nodes.get(&(level, position)).copied());
-        self.shape.path(self.leaves, position, node)
+        let node = |level, position| Ok(self.node(level, position));
+        self.shape.path(self.leaves(), position, node)
+    }
+
+    /// Returns the path of the first leaf that equals `leaf`, or `None` if the tree does not contain it.
+    #[must_use]
+    pub fn path_of(&self, leaf: Fr) -> Option<Path<SIBLINGS>> {
+        let position = self.levels[0].iter().position(|found| *found == leaf)?;
+        self.path(position as u64).ok()
+    }
+
+    /// Returns the number of leaves as 8 bytes, followed by all nodes from the leaves up, 32 bytes each. All numbers are big-endian.
+    #[must_use]
+    pub fn to_bytes(&self) -> Vec<u8> {
+        let nodes = self.levels.iter().flatten().copied().flat_map(number_bytes);
+        let count = self.leaves().to_be_bytes();
+        count.into_iter().chain(nodes).collect()
+    }
+
+    /// Reads the result of [`Self::to_bytes`]. Returns `None` if the bytes have another format.
+    ///
+    /// This function computes no hashes, so the inner nodes may be wrong. Compare the [`Path::root`] of a path with a root that you trust.
+    #[must_use]
+    pub fn from_bytes(shape: MerkleParams<SIBLINGS>, bytes: &[u8]) -> Option<Self> {
+        let (count, mut rest) = bytes.split_first_chunk()?;
+        let count = Some(u64::from_be_bytes(*count)).filter(|count| *count <= shape.capacity());
+        let mut count = usize::try_from(count?).ok()?;
+        let mut levels = Vec::new();
+        for _ in 0..=shape.depth {
+            let level = rest.split_off(..count.checked_mul(32)?)?;
+            levels.push(level.chunks(32).map(read_number).collect::<Option<_>>()?);
+            count = count.div_ceil(SIBLINGS + 1);
+        }
+        rest.is_empty().then_some(Self { shape, levels })
+    }
+
+    fn node(&self, level: u32, position: u64) -> Option<Fr> {
+        self.levels[level as usize].get(position as usize).copied()
+    }
+
+    /// Stores nodes. On each level, new nodes must come from left to right.
+    fn write(&mut self, nodes: Vec<Node>) {
+        for node in nodes {
+            let level = &mut self.levels[node.level as usize];
+            match level.get_mut(node.position as usize) {
+                Some(value) => *value = node.value,
+                None => level.push(node.value),
+            }
+        }
     }
 }

@@ -76,27 +76,43 @@ pub fn strict_bits(
     circuit: &CircuitBuilder,
     number: &Variable,
 ) -> Result<Vec<Variable>, SynthesisError> {
-    decompose(circuit, number, &to_bits(number.value(), NUMBER_BITS))
+    bits_up_to(circuit, number, -Fr::ONE)
+}
+
+/// Constrains `number` to be at most `largest`, and returns as many bits as `largest` has.
+///
+/// # Errors
+///
+/// If arkworks' constraint system returns an error.
+pub fn bits_up_to(
+    circuit: &CircuitBuilder,
+    number: &Variable,
+    largest: Fr,
+) -> Result<Vec<Variable>, SynthesisError> {
+    let count = largest.into_bigint().num_bits() as usize;
+    decompose(circuit, number, &to_bits(number.value(), count), largest)
 }
 
 fn decompose(
     circuit: &CircuitBuilder,
     number: &Variable,
     bits: &[bool],
+    largest: Fr,
 ) -> Result<Vec<Variable>, SynthesisError> {
     let bits = allocated(circuit, bits)?;
-    enforce_below_modulus(circuit, &bits)?;
+    enforce_at_most(circuit, &bits, largest)?;
     circuit.enforce_equal(&Variable::of_bits(&bits), number)?;
     Ok(bits)
 }
 
-fn enforce_below_modulus(
+fn enforce_at_most(
     circuit: &CircuitBuilder,
     bits: &[Variable],
+    largest: Fr,
 ) -> Result<(), SynthesisError> {
-    let largest = (-Fr::ONE).into_bigint();
-    // Compare the bits with those of r - 1, the highest first. `equal` is 1 while all higher bits are equal. A bit must then be 0 if the
-    // bit of r - 1 is 0.
+    let largest = largest.into_bigint();
+    // Compare the bits with those of `largest`, the highest first. `equal` is 1 while all higher bits are equal. A bit must then be 0 if
+    // the bit of `largest` is 0.
     let mut equal = Variable::constant(Fr::ONE);
     for (position, bit) in bits.iter().enumerate().rev() {
         if largest.get_bit(position) {
@@ -127,7 +143,7 @@ mod tests {
         let system = ConstraintSystem::new_ref();
         let circuit = CircuitBuilder::new(&system);
         let number = circuit.private(number).unwrap();
-        decompose(&circuit, &number, bits).unwrap();
+        decompose(&circuit, &number, bits, -Fr::ONE).unwrap();
         system.is_satisfied().unwrap()
     }
 

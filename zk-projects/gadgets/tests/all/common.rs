@@ -49,6 +49,23 @@ impl<T> Solved<T> {
         self.with(wires).unsatisfied()
     }
 
+    /// Returns the number of constraints `q * 0 = 0` that introduce a wire q. The prover can choose such a quotient.
+    pub(crate) fn divisions_by_zero(&self) -> usize {
+        let value = |row: &Row| {
+            row.iter()
+                .map(|(factor, wire)| *factor * self.wires[*wire])
+                .sum::<Fr>()
+        };
+        let mut seen = std::collections::HashSet::new();
+        let divisions = self.constraints.iter().filter(|[a, b, c]| {
+            let has_new = |row: &Row| row.iter().any(|(_, wire)| !seen.contains(wire));
+            let is_new = has_new(a) && !has_new(b) && !has_new(c);
+            seen.extend([a, b, c].into_iter().flatten().map(|(_, wire)| *wire));
+            is_new && value(b) == Fr::from(0)
+        });
+        divisions.count()
+    }
+
     /// Returns a copy of the constraints with the given values of all wires.
     pub(crate) fn with(&self, wires: Vec<Fr>) -> Solved<()> {
         assert_eq!(wires.len(), self.wires.len());
@@ -62,9 +79,17 @@ impl<T> Solved<T> {
 
 /// Synthesises a circuit with its constraints and its witness.
 pub(crate) fn solve<T>(build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>) -> Solved<T> {
+    solve_with(&[], build)
+}
+
+/// Synthesises a circuit that has public inputs.
+pub(crate) fn solve_with<T>(
+    public: &[Fr],
+    build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>,
+) -> Solved<T> {
     let system = ConstraintSystem::new_ref();
     system.set_optimization_goal(OptimizationGoal::Constraints);
-    let result = build(&CircuitBuilder::new(&system)).unwrap();
+    let result = build(&CircuitBuilder::with_public_inputs(&system, public).unwrap()).unwrap();
     system.finalize();
     let matrices = system.to_matrices().unwrap();
     let [a, b, c] = matrices[R1CS_PREDICATE_LABEL].as_slice() else {
@@ -82,7 +107,7 @@ pub(crate) fn solve<T>(build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisErr
         constraints,
     };
     assert_eq!(
-        witness(&build),
+        witness(public, &build),
         solved.wires,
         "the witness is the same without matrices"
     );
@@ -90,13 +115,16 @@ pub(crate) fn solve<T>(build: impl Fn(&CircuitBuilder) -> Result<T, SynthesisErr
 }
 
 /// Computes the values of all wires without the constraint matrices, as the prover does.
-fn witness<T>(build: &impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>) -> Vec<Fr> {
+fn witness<T>(
+    public: &[Fr],
+    build: &impl Fn(&CircuitBuilder) -> Result<T, SynthesisError>,
+) -> Vec<Fr> {
     let system = ConstraintSystem::new_ref();
     system.set_mode(SynthesisMode::Prove {
         construct_matrices: false,
         generate_lc_assignments: false,
     });
-    build(&CircuitBuilder::new(&system)).unwrap();
+    build(&CircuitBuilder::with_public_inputs(&system, public).unwrap()).unwrap();
     let mut wires = system.instance_assignment().unwrap();
     wires.extend(system.witness_assignment().unwrap());
     wires

@@ -6,9 +6,13 @@ use std::fmt::Write;
 
 use crate::common::solve;
 use ark_bn254::Fr;
+use gadgets::babyjubjub::eddsa::SigningKey;
+use gadgets::babyjubjub::{G, Multiples, PointVariable, SCALAR_BITS, coordinates, multiply_base};
 use gadgets::circuit::{CircuitBuilder, Variable};
 use gadgets::context;
-use gadgets::merkle::{Binary, MerkleParams, PathVariables, Quaternary, Tree, path_root};
+use gadgets::merkle::{
+    Binary, MerkleParams, PathVariables, Quaternary, Tree, path_root, update_roots,
+};
 use gadgets::nullifier::{of_note_variables, scoped_variables};
 use gadgets::poseidon::hash_variables;
 use gadgets::range::{bits, strict_bits};
@@ -22,6 +26,8 @@ const CIRCOMLIB: [(usize, usize); 4] = [(1, 213), (2, 240), (4, 297), (16, 609)]
 const CIRCOMLIB_SHA256: usize = 59_281;
 /// Number of constraints of circomlib's `Num2Bits_strict`.
 const CIRCOMLIB_STRICT_BITS: usize = 515;
+/// Number of constraints of circomlib's `EdDSAPoseidonVerifier`.
+const CIRCOMLIB_EDDSA: usize = 4_217;
 
 fn inputs(circuit: &CircuitBuilder, count: u64) -> Vec<Variable> {
     (1..=count)
@@ -61,6 +67,44 @@ fn path<const SIBLINGS: usize>(shape: MerkleParams<SIBLINGS>) -> usize {
     solved.constraints.len()
 }
 
+fn update() -> usize {
+    let mut tree = Tree::new(Quaternary::new(8));
+    tree.append(&[Fr::from(1)]).unwrap();
+    let solved = solve(|circuit| {
+        let leaves = inputs(circuit, 2);
+        let path = PathVariables::allocate(circuit, &tree.path(0).unwrap(), leaves[0].value())?;
+        update_roots(circuit, &leaves[0], &leaves[1], &path)
+    });
+    solved.constraints.len()
+}
+
+fn payload(count: u64) -> usize {
+    let words: Vec<Fr> = (0..count).map(Fr::from).collect();
+    crate::payload::solved(&words, [Fr::from(0); 3])
+        .constraints
+        .len()
+}
+
+fn curve() -> [(&'static str, usize); 3] {
+    let scalar = |circuit: &CircuitBuilder| inputs(circuit, SCALAR_BITS as u64);
+    let base = solve(|circuit| multiply_base(circuit, &scalar(circuit)));
+    let any = solve(|circuit| {
+        let (point, bits) = (
+            PointVariable::private_input(circuit, coordinates(G))?,
+            scalar(circuit),
+        );
+        Multiples::new(circuit, &point, SCALAR_BITS)?.multiply(circuit, &bits)
+    });
+    let key = SigningKey::from_seed(&[1; 32]);
+    let signature =
+        crate::babyjubjub::solved_signature(key.public_key(), 1.into(), &key.sign(1.into()));
+    [
+        ("curve, 251 bits times G", base.constraints.len()),
+        ("curve, 251 bits times P", any.constraints.len()),
+        ("curve, EdDSA", signature.constraints.len()),
+    ]
+}
+
 #[test]
 fn circuits_have_the_recorded_number_of_constraints() {
     let mut text = String::new();
@@ -97,6 +141,12 @@ fn circuits_have_the_recorded_number_of_constraints() {
         "context",
         count(&|c, w| context::constrain_unused_input(c, &w[0]).unwrap()),
     );
+    line("merkle update, depth 8", update());
+    line("payload, 15 words", payload(15));
+    line("payload, 51 words", payload(51));
+    for (name, count) in curve() {
+        line(name, count);
+    }
     if std::env::var_os("BLESS").is_some() {
         std::fs::write(GOLDEN, &text).unwrap();
     }
@@ -109,6 +159,7 @@ fn no_circuit_has_more_constraints_than_in_circomlib() {
         assert!(poseidon(count as u64) <= theirs, "{count} inputs");
     }
     assert!(sha256(16) <= CIRCOMLIB_SHA256);
+    assert!(curve()[2].1 <= CIRCOMLIB_EDDSA);
     assert!(strict() <= CIRCOMLIB_STRICT_BITS);
 }
 

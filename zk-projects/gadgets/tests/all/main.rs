@@ -2,9 +2,11 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
+mod babyjubjub;
 mod common;
 mod constraints;
 mod merkle;
+mod payload;
 mod poseidon;
 mod range;
 mod sha256;

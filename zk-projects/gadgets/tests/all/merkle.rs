@@ -173,3 +173,54 @@ fn agree<const SIBLINGS: usize>(
     prop_assert_eq!(solved.unsatisfied(), None);
     Ok(())
 }
+
+#[test]
+fn changed_leaves_give_the_root_of_a_new_tree() {
+    let mut leaves: Vec<Fr> = (1..=21).map(Fr::from).collect();
+    let tree_of = |leaves: &[Fr]| {
+        let mut tree = Tree::new(Quaternary::new(3));
+        tree.append(leaves).unwrap();
+        tree
+    };
+    let mut tree = tree_of(&leaves);
+    for position in [0, 1, 6, 11, 20, 20] {
+        let (old_root, old, new) = (
+            tree.root(),
+            leaves[position],
+            leaves[position] + Fr::from(100),
+        );
+        leaves[position] = new;
+        let path = tree.set(position as u64, new).unwrap();
+        assert_eq!(tree.to_bytes(), tree_of(&leaves).to_bytes());
+        let solved = solve(|circuit| {
+            let (before, after) = (circuit.private_input(old)?, circuit.private_input(new)?);
+            let path = PathVariables::allocate(circuit, &path, old)?;
+            gadgets::merkle::update_roots(circuit, &before, &after, &path)
+        });
+        assert_eq!(solved.unsatisfied(), None);
+        assert_eq!(
+            solved
+                .result
+                .each_ref()
+                .map(gadgets::circuit::Variable::value),
+            [old_root, tree.root()]
+        );
+    }
+    assert!(tree.set(21, Fr::from(1)).is_err());
+}
+
+#[test]
+fn tree_is_read_only_from_its_complete_bytes() {
+    let shape = Quaternary::new(3);
+    for count in [0, 1, 5, 64] {
+        let mut tree = Tree::new(shape);
+        tree.append(&(1..=count).map(Fr::from).collect::<Vec<_>>())
+            .unwrap();
+        let bytes = tree.to_bytes();
+        let read = Tree::from_bytes(shape, &bytes).unwrap();
+        assert_eq!((read.root(), read.path(0)), (tree.root(), tree.path(0)));
+        assert!(Tree::from_bytes(shape, &bytes[..bytes.len() - 1]).is_none());
+        assert!(Tree::from_bytes(shape, &[&bytes[..], &[0; 32]].concat()).is_none());
+    }
+    assert!(Tree::from_bytes(shape, &[0xff; 40]).is_none());
+}

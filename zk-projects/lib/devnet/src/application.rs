@@ -7,7 +7,7 @@ use program::CheckedKeyCache;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
-use crate::{DemoReport, Devnet, Result, files};
+use crate::{DemoReport, Devnet, Error, Result, files};
 
 /// The commands of an application.
 pub trait Application: Sync {
@@ -27,6 +27,21 @@ pub trait Application: Sync {
     ///
     /// If a step of an honest user fails.
     fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport>;
+
+    /// Runs [`Self::demo`] in a temporary directory, for the application's own command `demo`.
+    ///
+    /// # Errors
+    ///
+    /// If a step of an honest user fails, or an attack succeeds.
+    fn demo_alone(&self) -> Result<Report> {
+        let directory = tempfile::tempdir()?;
+        let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
+        let shown = self.demo(&mut devnet, directory.path())?;
+        match shown.is_as_expected() {
+            true => Report::new(&shown),
+            false => Err(Error::new(shown)),
+        }
+    }
 }
 
 /// The result of a command, ready to print. Wiped when dropped, because it may be the input of a proof.

@@ -12,7 +12,7 @@ use program::CheckedKeyCache;
 use rustix::fs::Mode;
 use storage_tikv::Location;
 
-use crate::{Devnet, Report, Result};
+use crate::{Devnet, DevnetReader, Report, Result};
 
 /// Default of `--dir`.
 const DEFAULT_DIRECTORY: &str = "zk-devnet";
@@ -47,6 +47,15 @@ impl DevnetArgs {
         self.open(checked_keys, None)?.run(command)
     }
 
+    /// Returns a reader of the devnet, which does not lock the directory.
+    ///
+    /// # Errors
+    ///
+    /// If the directory has no chain, or another user could change it.
+    pub fn reader(&self) -> Result<DevnetReader> {
+        DevnetReader::open(self.directory())
+    }
+
     /// Opens the devnet. From now on, the process creates only files that other users cannot access.
     fn open(&self, checked_keys: CheckedKeyCache, store: Option<Location>) -> Result<Devnet> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
@@ -69,7 +78,7 @@ impl DevnetArgs {
 pub struct StoreArgs {
     #[command(flatten)]
     place: DevnetArgs,
-    /// Store for Merkle trees, and for the salts and commitments of passwords: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
+    /// Store for Merkle trees, the salts and commitments of passwords, and a rollup's accounts and transfers: a directory that you own, or a cluster such as tikv://127.0.0.1:2379/mine. Existing data is
     /// copied, and the choice is remembered. Chain, keys and wallets stay in --dir. A cluster sees when you run a command, and
     /// from which network address. Default: inside --dir
     #[arg(
@@ -91,9 +100,16 @@ impl StoreArgs {
         checked_keys: CheckedKeyCache,
         command: impl FnOnce(&mut Devnet) -> Result<Report>,
     ) -> Result<Report> {
-        self.place
-            .open(checked_keys, self.store.clone())?
-            .run(command)
+        self.open(checked_keys)?.run(command)
+    }
+
+    /// Opens the devnet for one step of a program that keeps running. Other commands wait until the devnet is dropped.
+    ///
+    /// # Errors
+    ///
+    /// If the devnet cannot be opened.
+    pub fn open(&self, checked_keys: CheckedKeyCache) -> Result<Devnet> {
+        self.place.open(checked_keys, self.store.clone())
     }
 }
 
@@ -145,9 +161,34 @@ pub fn parse_address(text: &str) -> std::result::Result<Address, &'static str> {
     }
 }
 
+/// Parses a duration such as `90s`, `20m`, `12h` or `3d`, and returns it in seconds. For clap's `value_parser`.
+///
+/// # Errors
+///
+/// If the text has another form, or the duration is 0 or longer than 2^32 seconds.
+pub fn parse_duration(text: &str) -> std::result::Result<u32, &'static str> {
+    let units = [("s", 1), ("m", 60), ("h", 3_600), ("d", 86_400)];
+    let seconds = units.into_iter().find_map(|(unit, seconds)| {
+        let count: u32 = text.strip_suffix(unit)?.parse().ok()?;
+        count.checked_mul(seconds)
+    });
+    seconds
+        .filter(|seconds| *seconds > 0)
+        .ok_or("expected a positive number and a unit, such as 90s, 20m, 12h or 3d")
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn duration_needs_a_positive_number_and_a_unit() {
+        assert_eq!(parse_duration("20m"), Ok(1_200));
+        assert_eq!(parse_duration("3d"), Ok(259_200));
+        for text in ["20", "m", "0s", "-1s", "1.5h", "99999d"] {
+            assert!(parse_duration(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn address_with_a_wrong_checksum_or_without_prefix_is_refused() {

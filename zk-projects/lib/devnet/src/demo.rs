@@ -29,6 +29,36 @@ pub struct DemoReport {
     pub accepted: bool,
     /// Attacks that the demo tried.
     pub attacks: Vec<Attack>,
+    /// The steps of the demo as sentences.
+    pub story: Vec<String>,
+}
+
+impl fmt::Display for DemoReport {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for line in &self.story {
+            writeln!(out, "{line}")?;
+        }
+        writeln!(out, "\nAttacks:")?;
+        for attack in &self.attacks {
+            let outcome = if attack.refused {
+                "refused"
+            } else {
+                "SUCCEEDED"
+            };
+            writeln!(
+                out,
+                "  {outcome}: {}\n      {}",
+                attack.attempt, attack.reason
+            )?;
+        }
+        let gas: Vec<String> = self.gas.iter().map(ToString::to_string).collect();
+        let (constraints, proving) = (self.constraints, self.proving_ms);
+        writeln!(
+            out,
+            "\n{constraints} constraints, proved in {proving} ms. Gas: {}",
+            gas.join(", ")
+        )
+    }
 }
 
 /// An attack on a contract, and whether the contract refused it.
@@ -38,6 +68,8 @@ pub struct Attack {
     pub attempt: &'static str,
     /// True if the contract refused the attack.
     pub refused: bool,
+    /// The error that the attacker got.
+    pub reason: String,
 }
 
 /// Gas of one transaction.
@@ -75,7 +107,13 @@ impl DemoReport {
             gas: Vec::new(),
             accepted: false,
             attacks: Vec::new(),
+            story: Vec::new(),
         })
+    }
+
+    /// Adds a step to the story.
+    pub fn tell(&mut self, sentence: impl Into<String>) {
+        self.story.push(sentence.into());
     }
 
     /// Adds the gas of a contract call.
@@ -90,6 +128,11 @@ impl DemoReport {
             refused: outcome
                 .as_ref()
                 .is_err_and(|error| error.kind() == ErrorKind::Rejected),
+            reason: outcome
+                .as_ref()
+                .err()
+                .map(ToString::to_string)
+                .unwrap_or_default(),
         });
     }
 

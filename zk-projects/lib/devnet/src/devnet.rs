@@ -29,15 +29,17 @@ use storage::kvs::{LogEngine, Options};
 use storage_tikv::Location;
 
 use crate::stores::Stores;
-use crate::{Error, ErrorKind, LoadedProver, Report, Result, files};
+use crate::{DevnetReader, Error, ErrorKind, LoadedProver, Report, Result, files};
 
 /// The default sender of transactions. It has no private key: the local chain does not check
 /// signatures.
 pub const OPERATOR: Address = address!("0x00000000000000000000000000000000000a11ce");
 /// Chain id that local development chains usually have.
 const CHAIN_ID: u64 = 31_337;
-const KEYS: &str = "keys";
+pub(crate) const KEYS: &str = "keys";
 const LOCK: &str = "LOCK";
+/// Time for which a command waits until another one releases the directory.
+const LOCK_WAIT: Duration = Duration::from_secs(3);
 
 /// A local EVM with deployed contracts, and the applications' data, in one directory.
 pub struct Devnet {
@@ -78,14 +80,10 @@ impl Devnet {
             }
             new_chain().save(directory)?;
         }
-        let mut chain = Chain::load(directory)?;
-        chain.set_block(Block {
-            number: chain.block().number + 1,
-            timestamp: now().max(chain.block().timestamp),
-        });
+        let reader = DevnetReader::new(directory);
         Ok(Self {
-            directory: directory.to_owned(),
-            chain,
+            chain: reader.chain()?,
+            directory: reader.directory,
             checked_keys,
             stores: Stores::new(directory, store),
             artifacts: Vec::new(),
@@ -117,6 +115,49 @@ impl Devnet {
     #[must_use]
     pub fn chain(&self) -> &Chain {
         &self.chain
+    }
+
+    /// Returns a reader of this devnet's files.
+    #[must_use]
+    pub fn reader(&self) -> DevnetReader {
+        DevnetReader::new(&self.directory)
+    }
+
+    /// Moves the chain's clock forward by `seconds`, for a demo. The clock never moves back.
+    pub fn skip_time(&mut self, seconds: u64) {
+        self.chain.skip_time(seconds);
+    }
+
+    /// Creates `wei` in an account. The next transaction saves the new balance.
+    pub fn fund(&mut self, account: Address, wei: U256) {
+        self.chain.fund(account, wei);
+    }
+
+    /// Writes the file `name` in the folder `folder` of the devnet, completely or not at all. Read it with [`DevnetReader::file`].
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be written.
+    pub fn write_file(&self, folder: &str, name: &str, bytes: &[u8]) -> Result<()> {
+        let folder = files::entry(&self.directory, folder)?;
+        files::create_private_directory(&folder)?;
+        files::write(&folder.join(name), bytes)
+    }
+
+    /// Removes all files of the folder `folder`, except those in `kept`.
+    ///
+    /// # Errors
+    ///
+    /// If a file cannot be removed.
+    pub fn remove_files_except(&self, folder: &str, kept: &[String]) -> Result<()> {
+        let folder = files::entry(&self.directory, folder)?;
+        for file in fs::read_dir(&folder).map_err(Error::file(&folder))? {
+            let file = file.map_err(Error::file(&folder))?;
+            if !kept.iter().any(|name| file.file_name() == name.as_str()) {
+                fs::remove_file(file.path()).map_err(Error::file(&file.path()))?;
+            }
+        }
+        Ok(())
     }
 
     /// Returns whether a transaction of [`Self::submit`] is on the chain.
@@ -161,6 +202,20 @@ impl Devnet {
             Err(error @ ChainFileError::Uncertain { .. }) => Err(Error::may_have_effect(error)),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// Runs a step outside of the chain that the user must not repeat, such as passing on a signed payment.
+    ///
+    /// # Errors
+    ///
+    /// If `step` fails. The error says that the step may have taken effect.
+    pub fn take_effect<E: std::fmt::Display>(
+        &mut self,
+        step: impl FnOnce() -> std::result::Result<(), E>,
+    ) -> Result<()> {
+        step().map_err(Error::may_have_effect)?;
+        self.took_effect = true;
+        Ok(())
     }
 
     fn execute<C: SolCall>(
@@ -301,7 +356,12 @@ impl Devnet {
         }
     }
 
-    fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
+    /// Deploys creation code with the ABI-encoded arguments of its constructor, and gives the contract the name `name`.
+    ///
+    /// # Errors
+    ///
+    /// If the constructor reverts, or the chain cannot be saved.
+    pub fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
         // All devnets have the same chain id. A random creator gives their contracts different addresses, and so different nullifiers.
         let mut creator = Address::ZERO;
         OsRng.fill_bytes(creator.as_mut_slice());
@@ -336,11 +396,14 @@ fn lock(directory: &Path) -> Result<[File; 2]> {
         .open(&path);
     let file = file.map_err(Error::file(&path))?;
     let itself = File::open(directory).map_err(Error::file(directory))?;
-    match file.try_lock().and_then(|()| itself.try_lock()) {
+    let try_lock = || file.try_lock().and_then(|()| itself.try_lock());
+    let deadline = Instant::now() + LOCK_WAIT;
+    while matches!(try_lock(), Err(TryLockError::WouldBlock)) && Instant::now() < deadline {
+        std::thread::sleep(Duration::from_millis(20));
+    }
+    match try_lock() {
         Ok(()) => Ok([file, itself]),
-        Err(TryLockError::WouldBlock) => Err(Error::file(directory)(
-            "the directory is in use by another zk-prove: try again when it has finished. If none is running, another user holds its lock: copy it with `cp -a`, and use only the copy",
-        )),
+        Err(TryLockError::WouldBlock) => Err(Error::in_use(directory)),
         Err(TryLockError::Error(error)) => Err(Error::file(&path)(error)),
     }
 }

@@ -18,7 +18,9 @@ pub struct Error {
 pub enum ErrorKind {
     /// The command failed, and can be repeated.
     Failed,
-    /// A contract reverted the transaction.
+    /// Another command uses the directory. The command can be repeated.
+    InUse,
+    /// A contract reverted the transaction, or a verifier refused the proof.
     Rejected,
     /// The command's transaction is on the chain, or may be, and a later step failed. Repeating the command could pay twice.
     TookEffect,
@@ -30,6 +32,22 @@ impl Error {
         Self {
             kind: ErrorKind::Failed,
             message: message.to_string(),
+        }
+    }
+
+    pub(crate) fn in_use(directory: &Path) -> Self {
+        let problem = "the directory is in use by another zk-prove: try again when it has finished. If none is running, another user holds its lock: copy it with `cp -a`, and use only the copy";
+        Self {
+            kind: ErrorKind::InUse,
+            ..Self::file(directory)(problem)
+        }
+    }
+
+    /// Creates the error for an attempt that a verifier outside of the chain refused.
+    pub fn refused(reason: impl fmt::Display) -> Self {
+        Self {
+            kind: ErrorKind::Rejected,
+            message: reason.to_string(),
         }
     }
 

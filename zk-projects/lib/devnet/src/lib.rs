@@ -13,7 +13,8 @@
 //!
 //! # Limits
 //!
-//! The keys are insecure, and the chain checks no signatures. One command at a time can use a directory.
+//! The keys are insecure, and the chain checks no signatures. One command at a time can change a directory; a server reads
+//! it with a [`DevnetReader`].
 //!
 //! # How it works
 //!
@@ -31,19 +32,23 @@ mod demo;
 mod devnet;
 mod error;
 mod files;
+mod programs;
 mod prompt;
 mod prover;
+mod reader;
 mod stores;
 
 pub use application::{Application, Report};
-pub use args::{DevnetArgs, StoreArgs, Unechoed, parse_address};
+pub use args::{DevnetArgs, StoreArgs, Unechoed, parse_address, parse_duration};
 pub use demo::{Attack, DemoReport, Gas, milliseconds};
 pub use devnet::{Devnet, OPERATOR, now};
 pub use error::{Error, ErrorKind, Result};
 pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;
+pub use programs::find_program;
 pub use prompt::ask_secret;
 pub use prover::{LoadedProver, TimedProof};
+pub use reader::DevnetReader;
 
 /// Number of deposits or members below which a command warns that an observer can guess the user.
 pub const SMALL_ANONYMITY_SET: u64 = 10;

@@ -54,13 +54,19 @@ impl<S: R1csCircuit> LoadedProver<S> {
         })
     }
 
+    /// Returns whether the key is not known to come from a ceremony.
+    #[must_use]
+    pub fn is_insecure(&self) -> bool {
+        self.origin != Origin::Ceremony
+    }
+
     /// Returns the verifier of the key.
     #[must_use]
     pub fn verifier(&self) -> &Verifier {
         self.prover.verifier()
     }
 
-    /// Creates a proof. Runs the statement's own check first, because its error names the wrong field.
+    /// Creates a proof. Runs the statement's own check first, because its error says which field is invalid.
     ///
     /// # Errors
     ///

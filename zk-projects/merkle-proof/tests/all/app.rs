@@ -3,8 +3,9 @@
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
-use merkle_proof::identity::{number_of, scope_of};
-use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership, read_leaves};
+use merkle_proof::signal::{number_of, scope_of};
+use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership};
+use proof::field_text::parse_lines;
 use proof::statement::Statement;
 use statement_suite::LimitedEngine;
 use storage::MemoryEngine;
@@ -23,7 +24,7 @@ fn group_member_can_send_only_one_message_per_topic() {
         member(1).leaf(),
         member(2).leaf()
     );
-    open().add(&read_leaves(&file).unwrap()).unwrap();
+    open().add(&parse_lines(&file).unwrap()).unwrap();
     let restored: Identity = member(2).to_text().parse().unwrap();
     let (lunch, signal) = (number_of(b"lunch"), number_of(b"soup"));
     let said = open().prepare_signal(&restored, lunch, signal).unwrap();
@@ -216,9 +217,9 @@ fn membership_of_a_public_value_can_be_proved() {
 fn error_says_which_line_of_a_leaf_file_is_invalid() {
     let r = "21888242871839275222246405745257275088548364400416034343698204186575808495617";
     for (text, line) in [("1\n2\nx\n", 3), ("# a\n\n-1", 3), (r, 1), ("1 2", 1)] {
-        assert_eq!(read_leaves(text).unwrap_err().line, line, "{text}");
+        assert_eq!(parse_lines(text).unwrap_err().line, line, "{text}");
     }
-    assert_eq!(read_leaves("").unwrap(), []);
+    assert_eq!(parse_lines("").unwrap(), []);
 }
 
 /// The scope, and so a member's nullifier, is different for another contract or another chain (bug Z6 in docs/security.md).

@@ -6,9 +6,11 @@ use alloy_primitives::{Address, B256, Bytes, U256};
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
-use merkle_proof::identity::{number_of, scope_of};
+use merkle_proof::signal::{number_of, scope_of};
 use merkle_proof::{Group, Identity, Membership};
-use smart_contracts::abi::Membership::{AlreadySignalled, Signalled, setRootCall, signalCall};
+use smart_contracts::abi::Membership::{
+    AlreadySignalled, Signalled, UnknownRoot, setRootCall, signalCall,
+};
 use smart_contracts::abi::Verifier::InputNotInField;
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
@@ -55,6 +57,7 @@ impl Scene {
             .unwrap();
         signalCall {
             proof: FIXTURE.prove(&public, &private),
+            provedRoot: word(public.root),
             nullifier: word(public.nullifier),
             topic,
             message: Bytes::from_static(message.as_bytes()),
@@ -120,20 +123,26 @@ fn contract_refuses_a_message_with_any_changed_argument() {
     scene.send(&call).unwrap();
 }
 
-/// The contract accepts only the latest root. [`Group`] also accepts earlier roots.
 #[test]
-fn contract_refuses_proof_for_an_outdated_root() {
+fn proof_survives_a_change_of_the_list_for_ten_minutes() {
     let mut scene = scene();
-    let before = scene.signal(3, TOPIC, "yes");
+    let [in_time, too_late] = [3, 4].map(|member| scene.signal(member, TOPIC, "yes"));
     let root = scene.group.add(&[Fr::from(7)]).unwrap();
+    let for_new_root = scene.signal(2, TOPIC, "yes");
+    assert_reverts(scene.send(&for_new_root), &UnknownRoot);
     let change = setRootCall { root_: word(root) };
-    let early = scene.signal(3, TOPIC, "yes");
-    assert!(
-        is_rejected(scene.send(&early)),
-        "a root that is not published yet"
-    );
-    let by_alice = scene.chain.call(ALICE, scene.contract, U256::ZERO, &change);
-    by_alice.unwrap();
-    assert!(is_rejected(scene.send(&before)), "a root that was replaced");
-    scene.send(&early).unwrap();
+    scene
+        .chain
+        .call(ALICE, scene.contract, U256::ZERO, &change)
+        .unwrap();
+    scene.chain.skip_time(599);
+    scene.send(&in_time).unwrap();
+    scene.chain.skip_time(1);
+    assert_reverts(scene.send(&too_late), &UnknownRoot);
+    let relabelled = signalCall {
+        provedRoot: word(root),
+        ..too_late
+    };
+    assert!(is_rejected(scene.send(&relabelled)));
+    scene.send(&for_new_root).unwrap();
 }

@@ -46,8 +46,9 @@
 
 mod source;
 
-use ark_bn254::Fr;
+use ark_bn254::{Fq, Fq2, Fr, G1Affine, G2Affine};
 use ark_ff::{BigInteger, PrimeField};
+use gadgets::encoding::read_element;
 use sha3::{Digest, Keccak256};
 
 use crate::key::{KeyError, Origin, VerifyingKey};
@@ -211,6 +212,20 @@ pub fn proof_words(proof: &Proof) -> [Word; 8] {
     proof.c.write_uncompressed(&mut bytes);
     let words = to_words(&bytes);
     words.try_into().expect("two, four and two words")
+}
+
+/// Reads the 256 bytes of [`proof_words`]. Returns `None` for another length, or if a coordinate is not a field element. The verifier
+/// checks whether the points are on their curves.
+#[must_use]
+pub fn read_proof_words(bytes: &[u8]) -> Option<Proof> {
+    let coordinates = bytes.chunks(32).map(read_element);
+    let coordinates: Vec<Fq> = coordinates.collect::<Option<_>>()?;
+    let [ax, ay, bx1, bx0, by1, by0, cx, cy] = coordinates.try_into().ok()?;
+    Some(Proof {
+        a: G1Affine::new_unchecked(ax, ay),
+        b: G2Affine::new_unchecked(Fq2::new(bx0, bx1), Fq2::new(by0, by1)),
+        c: G1Affine::new_unchecked(cx, cy),
+    })
 }
 
 /// Returns the data of a call of `verify`: the function selector, 8 words for the proof, and one word for each public input.

@@ -23,6 +23,7 @@ use nova_snark::spartan::snark::RelaxedR1CSSNARK;
 use nova_snark::traits::snark::RelaxedR1CSSNARKTrait;
 use proof::key::Origin;
 use proof::r1cs::R1cs;
+use proof::run::Run;
 use serde::Serialize;
 use systems_common::files;
 use systems_common::keys::KeyDirectory;
@@ -57,15 +58,19 @@ pub struct Keys {
 }
 
 impl Keys {
-    /// Computes the keys from 2^[`POWER`] powers of tau. This step has no secret: it gives the same keys on every machine.
-    pub fn new(powers: &Powers) -> Result<Self> {
-        Self::of_file(nova_file(powers)?, powers.origin())
+    /// Computes the keys for the circuit `step` from 2^[`POWER`] powers of tau. This step has no secret: it gives the same keys on every machine.
+    pub fn new(powers: &Powers, step: R1cs) -> Result<Self> {
+        Self::of_file(nova_file(powers)?, powers.origin(), step)
     }
 
-    fn of_file(powers: Vec<u8>, origin: Origin) -> Result<Self> {
+    fn of_file(powers: Vec<u8>, origin: Origin, step: R1cs) -> Result<Self> {
+        ensure!(
+            step.public() > 0 && step.public().is_multiple_of(2),
+            "the public inputs of a step must be two states of the same size"
+        );
         progress("computing the keys");
         let circuit = R1csStep {
-            r1cs: Arc::new(any_step().constraints()?),
+            r1cs: Arc::new(step),
             wires: Vec::new(),
         };
         // Nova reads powers only from a file with such a name.
@@ -94,10 +99,10 @@ impl Keys {
         KeyDirectory::create(directory, PROTOCOL, self.origin, &self.powers, &self.id())
     }
 
-    /// Reads a directory that [`Self::save`] wrote.
-    pub fn load(directory: &Path) -> Result<Self> {
+    /// Reads a directory that [`Self::save`] wrote for the circuit `step`.
+    pub fn load(directory: &Path, step: R1cs) -> Result<Self> {
         let directory = KeyDirectory::open(directory, PROTOCOL)?;
-        let keys = Self::of_file(directory.powers().to_vec(), directory.origin())?;
+        let keys = Self::of_file(directory.powers().to_vec(), directory.origin(), step)?;
         directory.check_verifying_key(&keys.id())?;
         Ok(keys)
     }
@@ -119,58 +124,90 @@ impl Keys {
         Ok((proving, size(&self.verifying)?))
     }
 
-    /// Proves a claim about `tree`, which is the tree before the change, and verifies the proof.
+    /// Proves a claim about `tree`, which is the tree before the change, and verifies the proof. Needs keys for [`append_circuit`].
     pub fn prove(&self, mut tree: Tree<3>, claim: &Claim) -> Result<Vec<u8>> {
         let mut state = claim.first_state();
-        let mut folded = None;
-        for (done, leaf) in claim.leaves.iter().enumerate() {
-            progress(&format!("folding: {done} of {}", claim.leaves.len()));
+        let witnesses = claim.leaves.iter().map(|leaf| {
             let position = tree.append(&[*leaf])?;
             let step = Step::new(state, *leaf, &tree.path(position)?);
+            state = step.after;
+            Ok(step.witness()?)
+        });
+        let (_, proof) = self.fold(witnesses)?;
+        self.verify(claim, &proof)
+            .context("the new proof does not verify")?;
+        Ok(proof)
+    }
+
+    /// Verifies a proof of [`Self::prove`]. The error is the reason why the proof is refused.
+    pub fn verify(&self, claim: &Claim, proof: &[u8]) -> Result<()> {
+        claim.check()?;
+        let run = Run {
+            steps: claim.leaves.len(),
+            first: claim.first_state().numbers().to_vec(),
+            last: claim.last_state().numbers().to_vec(),
+        };
+        self.verify_run(&run, proof)
+    }
+
+    /// Folds the witnesses of consecutive steps into one proof, and returns it with its statement. Does not verify the proof.
+    pub fn fold(&self, witnesses: impl Iterator<Item = Result<Vec<Fr>>>) -> Result<(Run, Vec<u8>)> {
+        let arity = self.r1cs.public() as usize / 2;
+        let (mut run, mut folded) = (Run::default(), None);
+        for wires in witnesses {
             let circuit = R1csStep {
                 r1cs: self.r1cs.clone(),
-                wires: step.witness()?,
+                wires: wires?,
             };
-            let start = || RecursiveSNARK::new(&self.parameters, &circuit, &numbers(state));
+            ensure!(
+                circuit.wires.len() == self.r1cs.wires as usize,
+                "a witness is for another circuit"
+            );
+            if run.steps == 0 {
+                run.first = circuit.wires[1..=arity].to_vec();
+            }
+            run.last = circuit.wires[1 + arity..=2 * arity].to_vec();
+            run.steps += 1;
+            progress(&format!("folding step {}", run.steps));
+            let start = || RecursiveSNARK::new(&self.parameters, &circuit, &scalars(&run.first));
             let so_far = folded.take().map_or_else(start, Ok)?;
             folded
                 .insert(so_far)
                 .prove_step(&self.parameters, &circuit)?;
-            state = step.after;
         }
-        let folded = folded.context("the list of new leaves is empty")?;
+        let folded = folded.context("there are no steps")?;
         progress("compressing the proof");
         let proof = Compressed::prove(&self.parameters, &self.proving, &folded)?;
-        let proof = bincode::serde::encode_to_vec(&proof, encoding())?;
-        let verified = self.verify(claim, &proof);
-        verified.context("the new proof does not verify")?;
-        Ok(proof)
+        Ok((run, bincode::serde::encode_to_vec(&proof, encoding())?))
     }
 
-    /// Verifies a proof. The error is the reason why the proof is refused.
-    pub fn verify(&self, claim: &Claim, proof: &[u8]) -> Result<()> {
-        claim.check()?;
+    /// Verifies a proof of [`Self::fold`]. The error is the reason why the proof is refused.
+    pub fn verify_run(&self, run: &Run, proof: &[u8]) -> Result<()> {
         let proof = decode(proof).context("the proof is malformed")?;
-        let (steps, first) = (claim.leaves.len(), numbers(claim.first_state()));
         // Nova can panic if a list in the proof has the wrong length.
-        let verify = AssertUnwindSafe(|| proof.verify(&self.verifying, steps, &first).ok());
-        let last = catch_unwind(verify).ok().flatten().context(
-            "the proof is not valid for this first root, size, number of leaves and key",
-        )?;
+        let verify = AssertUnwindSafe(|| {
+            proof
+                .verify(&self.verifying, run.steps, &scalars(&run.first))
+                .ok()
+        });
+        let last = catch_unwind(verify).ok().flatten();
+        let last =
+            last.context("the proof is not valid for this first state, number of steps and key")?;
         ensure!(
-            last == numbers(claim.last_state()),
-            "the proof is for other leaves or for another last root"
+            last == scalars(&run.last),
+            "the proof is for other steps or for another last state"
         );
         Ok(())
     }
 }
 
-fn numbers(state: State) -> [halo2curves::bn256::Fr; 3] {
-    state.numbers().map(scalar)
+fn scalars(numbers: &[Fr]) -> Vec<halo2curves::bn256::Fr> {
+    numbers.iter().copied().map(scalar).collect()
 }
 
-/// Returns a step from which the constraints can be computed. Its values do not matter.
-fn any_step() -> Step {
+/// Returns the circuit that appends one leaf.
+pub fn append_circuit() -> Result<R1cs> {
+    // The values of the step do not matter.
     let state = State {
         root: Fr::ZERO,
         size: 0,
@@ -180,7 +217,7 @@ fn any_step() -> Step {
         position: 0,
         siblings: vec![[Fr::ZERO; 3]; TREE.depth() as usize],
     };
-    Step::new(state, Fr::ZERO, &path)
+    Ok(Step::new(state, Fr::ZERO, &path).constraints()?)
 }
 
 fn encoding() -> impl Config {

@@ -1,7 +1,7 @@
 //! The program that `zk-prove fold` starts.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufRead, Read, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
@@ -12,6 +12,9 @@ use clap::{Parser, Subcommand};
 use gadgets::merkle::Tree;
 use merkle_proof::statement::TREE;
 use proof::files::json::read_document;
+use proof::files::{r1cs, wtns};
+use proof::r1cs::R1cs;
+use proof::run::Run;
 use rand::Rng;
 use rand::rngs::OsRng;
 use serde_json::json;
@@ -21,7 +24,7 @@ use systems_common::keys::KeyDirectory;
 use systems_common::output::{self, Report, timed};
 use systems_common::powers::Powers;
 use zk_prove_fold::claim::Claim;
-use zk_prove_fold::keys::{Keys, POWER, PROTOCOL};
+use zk_prove_fold::keys::{Keys, POWER, PROTOCOL, append_circuit};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -38,6 +41,10 @@ Exit codes: 0 done or accepted, 1 failed or refused, 2 wrong command line.";
 struct Arguments {
     #[command(subcommand)]
     command: Command,
+
+    /// Fold your own circuit of at most 22,000 constraints. Its public inputs are the state before a step, then the state after it. `prove` then reads one .wtns for each step from standard input
+    #[arg(long, global = true, value_name = "FILE")]
+    r1cs: Option<PathBuf>,
 
     /// Print the result as JSON
     #[arg(long, global = true)]
@@ -68,8 +75,13 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         tree: Option<PathBuf>,
         /// New leaves, one number per line, as for `zk-prove merkle add`
-        #[arg(long, value_name = "FILE")]
-        leaves: PathBuf,
+        #[arg(
+            long,
+            value_name = "FILE",
+            required_unless_present = "r1cs",
+            conflicts_with = "r1cs"
+        )]
+        leaves: Option<PathBuf>,
         /// Directory for proof.json and public.json
         #[arg(long, value_name = "DIR")]
         out: PathBuf,
@@ -101,23 +113,47 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let Arguments { command, json } = Arguments::parse();
-    let result = match command {
-        Command::Setup { ptau, out } => setup(ptau.as_deref(), &out),
+    let arguments = Arguments::parse();
+    let json = arguments.json;
+    output::finish(run(arguments), json)
+}
+
+fn run(
+    Arguments {
+        command,
+        r1cs,
+        json,
+    }: Arguments,
+) -> Result<Report> {
+    let step = match &r1cs {
+        Some(path) => {
+            r1cs::read(&files::read(path)?)
+                .with_context(|| path.display().to_string())?
+                .0
+        }
+        None => append_circuit()?,
+    };
+    match command {
+        Command::Setup { ptau, out } => setup(ptau.as_deref(), &out, step),
         Command::Prove {
             keys,
             tree,
-            leaves,
+            leaves: Some(leaves),
             out,
-        } => prove(&keys, tree.as_deref(), &leaves, &out),
+        } => prove(&keys, step, tree.as_deref(), &leaves, &out),
+        Command::Prove { keys, out, .. } => prove_run(&keys, step, &out),
         Command::Verify {
             keys,
             proof,
             public,
-        } => verify(&keys, &proof, &public),
+        } if r1cs.is_some() => verify_run(&keys, step, &proof, &public),
+        Command::Verify {
+            keys,
+            proof,
+            public,
+        } => verify(&keys, step, &proof, &public),
         Command::Demo { leaves } => demo(leaves, json),
-    };
-    output::finish(result, json)
+    }
 }
 
 /// Runs `work` and discards its standard output. halo2curves 0.9 prints `true` and `false` when it checks a point of G2.
@@ -131,14 +167,14 @@ fn silently<T>(work: impl FnOnce() -> Result<T>) -> Result<T> {
 }
 
 fn read_leaves(path: &Path) -> Result<Vec<Fr>> {
-    merkle_proof::read_leaves(&String::from_utf8_lossy(&files::read(path)?))
+    proof::field_text::parse_lines(&String::from_utf8_lossy(&files::read(path)?))
         .map_err(|error| anyhow!("{}: {error}", path.display()))
 }
 
-fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
+fn setup(ptau: Option<&Path>, out: &Path, step: R1cs) -> Result<Report> {
     KeyDirectory::refuse_existing(out)?;
     let powers = Powers::of_file_or_insecure(ptau, POWER)?;
-    let keys = silently(|| Keys::new(&powers))?;
+    let keys = silently(|| Keys::new(&powers, step))?;
     keys.save(out)?;
     let ((own, all), (proving, verifying)) = (keys.constraints(), keys.sizes()?);
     let text = format!(
@@ -155,11 +191,11 @@ fn setup(ptau: Option<&Path>, out: &Path) -> Result<Report> {
     Ok(Report::new(text, json).with_key(keys.origin))
 }
 
-fn prove(keys: &Path, old: Option<&Path>, new: &Path, out: &Path) -> Result<Report> {
+fn prove(keys: &Path, step: R1cs, old: Option<&Path>, new: &Path, out: &Path) -> Result<Report> {
     let mut tree = Tree::new(TREE);
     tree.append(&old.map(read_leaves).transpose()?.unwrap_or_default())?;
     let claim = Claim::new(&tree, read_leaves(new)?).with_context(|| new.display().to_string())?;
-    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys)));
+    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys, step)));
     let keys = keys?;
     let (proof, proving_ms) = timed(|| keys.prove(tree, &claim));
     let proof = proof?;
@@ -168,11 +204,11 @@ fn prove(keys: &Path, old: Option<&Path>, new: &Path, out: &Path) -> Result<Repo
     Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
 }
 
-fn verify(keys: &Path, proof: &Path, public: &Path) -> Result<Report> {
+fn verify(keys: &Path, step: R1cs, proof: &Path, public: &Path) -> Result<Report> {
     let bytes = files::read_proof(proof, PROTOCOL)?;
     let claim: Claim = read_document("public", &files::read(public)?)
         .map_err(|error| anyhow!("{}: {error}", public.display()))?;
-    let keys = silently(|| Keys::load(keys))?;
+    let keys = silently(|| Keys::load(keys, step))?;
     let (outcome, verifying_ms) = timed(|| keys.verify(&claim, &bytes));
     let report = match outcome {
         Ok(()) => {
@@ -189,6 +225,47 @@ fn verify(keys: &Path, proof: &Path, public: &Path) -> Result<Report> {
     };
     let report = report.with("verifying_ms", verifying_ms);
     Ok(report.with_key(keys.origin))
+}
+
+/// Folds the witnesses on standard input. All witnesses of a circuit have the same length.
+fn prove_run(keys: &Path, step: R1cs, out: &Path) -> Result<Report> {
+    let mut file = Vec::new();
+    wtns::write(&vec![Fr::from(0); step.wires as usize], &mut file)?;
+    let mut input = io::stdin().lock();
+    let witnesses = std::iter::from_fn(|| match input.fill_buf() {
+        Ok([]) => None,
+        _ => Some(
+            input
+                .read_exact(&mut file)
+                .context("a witness is incomplete")
+                .and_then(|()| Ok(wtns::read(&file)?)),
+        ),
+    });
+    let (keys, loading_ms) = timed(|| silently(|| Keys::load(keys, step)));
+    let keys = keys?;
+    let (folded, proving_ms) = timed(|| keys.fold(witnesses));
+    let (run, proof) = folded?;
+    keys.verify_run(&run, &proof)
+        .context("a witness is invalid, or does not continue the previous one")?;
+    let written = files::write_proof(out, PROTOCOL, &proof, &serde_json::to_string_pretty(&run)?)?;
+    Ok(Report::proved(&written, proof.len(), loading_ms, proving_ms).with_key(keys.origin))
+}
+
+fn verify_run(keys: &Path, step: R1cs, proof: &Path, public: &Path) -> Result<Report> {
+    let bytes = files::read_proof(proof, PROTOCOL)?;
+    let run: Run = read_document("public", &files::read(public)?)
+        .map_err(|error| anyhow!("{}: {error}", public.display()))?;
+    let keys = silently(|| Keys::load(keys, step))?;
+    let (outcome, verifying_ms) = timed(|| keys.verify_run(&run, &bytes));
+    let outcome = outcome.map(|()| {
+        format!(
+            "verified in {verifying_ms} ms\n{} steps\nfrom {:?}\nto   {:?}",
+            run.steps, run.first, run.last
+        )
+    });
+    Ok(Report::verdict(proof, outcome)
+        .with("verifying_ms", verifying_ms)
+        .with_key(keys.origin))
 }
 
 fn demo(leaves: u32, json: bool) -> Result<Report> {

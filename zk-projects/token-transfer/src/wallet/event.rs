@@ -1,7 +1,7 @@
 //! The contract's events of one transfer.
 
 use ark_bn254::Fr;
-use zk_store::{number_bytes, read_number};
+use gadgets::encoding::{number_bytes, read_number};
 
 use crate::note::{CIPHERTEXT_BYTES, Note};
 

@@ -38,11 +38,12 @@ mod order;
 use std::fmt;
 
 use ark_bn254::Fr;
+use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::MerkleError;
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
-use zk_store::{StoreError, Transaction, TreeStore, number_bytes, read_number};
+use zk_store::{StoreError, Transaction, TreeStore};
 
 pub use event::Event;
 pub use order::{PreparedTransfer, TransferRequest};

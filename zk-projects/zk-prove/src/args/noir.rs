@@ -114,7 +114,7 @@ pub(crate) enum Noir {
   zk-prove noir demo                                       # membership in a Merkle tree
   zk-prove noir demo target/my.json --input Prover.toml")]
     Demo {
-        /// Compiled program with 1 to 4 public inputs. Default: the statement `merkle-proof`, written in Noir
+        /// Compiled program with 1 to 6 public inputs. Default: the statement `merkle-proof`, written in Noir
         #[arg(requires = "input")]
         artifact: Option<PathBuf>,
         /// Inputs of the program, as for `noir prove`

@@ -8,7 +8,7 @@ use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
 use ark_ff::PrimeField;
 use merkle_proof::Membership;
-use merkle_proof::identity::{number_of, scope_of};
+use merkle_proof::signal::{number_of, scope_of};
 use proof::statement::Statement;
 use rand::rngs::OsRng;
 use smart_contracts::abi::Membership::{AlreadySignalled, signalCall};

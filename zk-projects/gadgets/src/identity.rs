@@ -1,17 +1,17 @@
-//! A member's secret.
+//! The secret of a member of a group, or of a voter.
 
+use std::fmt;
 use std::str::FromStr;
 
 use ark_bn254::Fr;
-use ark_ff::{PrimeField, UniformRand};
+use ark_ff::UniformRand;
 use ark_std::rand::{CryptoRng, RngCore};
-use gadgets::context::{self, Word, abi_encode_address, abi_encode_uint, keccak};
 use zeroize::{ZeroizeOnDrop, Zeroizing};
-use zk_store::{
+
+use crate::encoding::{
     ChecksumTextError, decode_checksummed, encode_checksummed, number_bytes, read_number,
 };
-
-use crate::statement::leaf_of;
+use crate::poseidon::hash;
 
 const PREFIX: &str = "keyproof-member-1-";
 
@@ -21,8 +21,6 @@ pub struct Identity {
     secret: Fr,
 }
 
-proof::secret_debug!(Identity);
-
 impl Identity {
     /// Creates a random secret.
     pub fn random<R: RngCore + CryptoRng>(random: &mut R) -> Self {
@@ -31,13 +29,15 @@ impl Identity {
         }
     }
 
-    /// Returns the leaf that makes this identity a member of a tree.
+    /// Returns the leaf that makes this identity a member of a tree: the Poseidon hash of the secret.
     #[must_use]
     pub fn leaf(&self) -> Fr {
-        leaf_of(self.secret)
+        hash(&[self.secret])
     }
 
-    pub(crate) fn secret(&self) -> Fr {
+    /// Returns the secret, for the private inputs of a proof.
+    #[must_use]
+    pub fn secret(&self) -> Fr {
         self.secret
     }
 
@@ -45,6 +45,12 @@ impl Identity {
     #[must_use]
     pub fn to_text(&self) -> Zeroizing<String> {
         encode_checksummed(PREFIX, &*Zeroizing::new(number_bytes(self.secret)))
+    }
+}
+
+impl fmt::Debug for Identity {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        out.write_str("Identity(..)")
     }
 }
 
@@ -56,22 +62,4 @@ impl FromStr for Identity {
         let secret = read_number(&*content).ok_or(ChecksumTextError::Malformed)?;
         Ok(Self { secret })
     }
-}
-
-/// Hashes a text to a field element: `keccak256(message) % r`. Use it for messages. With a single verifier, it can also compute the scope
-/// from a subject.
-#[must_use]
-pub fn number_of(message: &[u8]) -> Fr {
-    Fr::from_be_bytes_mod_order(&keccak(message))
-}
-
-/// Returns the scope: the number that represents the subject `topic` in proofs for one contract. It is
-/// `uint256(keccak256(abi.encode(block.chainid, address(this), topic))) % r`.
-#[must_use]
-pub fn scope_of(chain_id: u64, contract: [u8; 20], topic: Word) -> Fr {
-    context::hash(&[
-        abi_encode_uint(chain_id.into()),
-        abi_encode_address(contract),
-        topic,
-    ])
 }

@@ -9,8 +9,9 @@
 
 use std::fmt::Write;
 
-use gadgets::context::keccak;
 use zeroize::Zeroizing;
+
+use crate::context::keccak;
 
 const CHECKSUM_BYTES: usize = 4;
 

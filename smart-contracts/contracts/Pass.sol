@@ -1,0 +1,77 @@
+// SPDX-License-Identifier: MIT OR Apache-2.0
+pragma solidity 0.8.37;
+
+import {GROUP_ORDER, IVerifier, requireVerifier} from "./IVerifier.sol";
+import {Roots} from "./Roots.sol";
+
+/// @title One account for each person who has a credential with a minimum age and one of some regions
+/// @dev Public inputs of the statement: root, pseudonym, scope, born_until, regions, context. A person has one pseudonym in this contract,
+///      and another one everywhere else. A pass never expires, also not when the credential is revoked.
+contract Pass {
+    /// This person has already entered.
+    error PseudonymTaken();
+    /// The age must be at most 65, and the regions must be a set of at most 253 bits that is not empty.
+    error InvalidPolicy();
+
+    event Entered(uint256 indexed pseudonym, address indexed account);
+
+    /// Days from 1 March 1900 to 1 January 1970.
+    uint256 private constant UNIX_EPOCH = 25508;
+    uint256 private constant DAYS_IN_FOUR_YEARS = 1461;
+
+    IVerifier public immutable verifier;
+    /// The issuer's list of credentials.
+    Roots public immutable list;
+    uint256 public immutable minimumAge;
+    /// Bit i is set if region i is allowed.
+    uint256 public immutable regions;
+
+    mapping(uint256 pseudonym => address) public accountOf;
+
+    constructor(IVerifier verifier_, Roots list_, uint256 minimumAge_, uint256 regions_) {
+        requireVerifier(verifier_, 6);
+        list_.requireValid(list_.root());
+        if (minimumAge_ > 65 || regions_ == 0 || regions_ >> 253 != 0) revert InvalidPolicy();
+        verifier = verifier_;
+        list = list_;
+        minimumAge = minimumAge_;
+        regions = regions_;
+    }
+
+    /// Binds a pseudonym to the sender. The proof is valid only for this sender, and only until midnight (UTC).
+    function enter(bytes calldata proof, uint256 root, uint256 pseudonym) external {
+        if (accountOf[pseudonym] != address(0)) revert PseudonymTaken();
+        accountOf[pseudonym] = msg.sender;
+        emit Entered(pseudonym, msg.sender);
+        list.requireValid(root);
+        uint256[] memory inputs = new uint256[](6);
+        inputs[0] = root;
+        inputs[1] = pseudonym;
+        inputs[2] = scope();
+        inputs[3] = bornUntil();
+        inputs[4] = regions;
+        inputs[5] = contextOf(msg.sender);
+        verifier.verify(proof, inputs);
+    }
+
+    function scope() public view returns (uint256) {
+        return uint256(keccak256(abi.encode(block.chainid, address(this)))) % GROUP_ORDER;
+    }
+
+    function contextOf(address sender) public pure returns (uint256) {
+        return uint160(sender);
+    }
+
+    /// Returns the last day of birth of a person who has the minimum age today, in days since 1 March 1900. A year that begins in March
+    /// ends with its leap day, and until 2100 every fourth year has one.
+    function bornUntil() public view returns (uint256) {
+        unchecked {
+            uint256 today = block.timestamp / 1 days + UNIX_EPOCH;
+            uint256 year = (4 * today + 3) / DAYS_IN_FOUR_YEARS;
+            uint256 birthYear = year - minimumAge;
+            uint256 sameDay = birthYear * DAYS_IN_FOUR_YEARS / 4 + today - year * DAYS_IN_FOUR_YEARS / 4;
+            uint256 lastDay = (birthYear + 1) * DAYS_IN_FOUR_YEARS / 4 - 1;
+            return sameDay < lastDay ? sameDay : lastDay;
+        }
+    }
+}

@@ -1,0 +1,52 @@
+// SPDX-License-Identifier: MIT OR Apache-2.0
+pragma solidity 0.8.37;
+
+import {GROUP_ORDER} from "./IVerifier.sol";
+
+/// @title The root of a list from which entries can be removed
+/// @dev A replaced root stays valid for `grace` seconds, so that proofs which are on their way survive a change of the list. The time
+///      counts from the replacement, not from the creation of the root (Semaphore, issue 1093).
+contract Roots {
+    /// Only the administrator can change the list.
+    error NotAdministrator();
+    /// A root must be a field element other than 0.
+    error InvalidRoot();
+    /// The list never had this root, or the root was replaced too long ago. Create the proof again.
+    error UnknownRoot();
+    /// Replaced roots may stay valid for at most one day.
+    error GraceTooLong();
+
+    event RootChanged(uint256 root);
+
+    /// The account that decides who is on the list.
+    address public immutable administrator;
+    /// Seconds for which a replaced root stays valid. A removed entry can be used for this long.
+    uint256 public immutable grace;
+    uint256 public root;
+
+    mapping(uint256 replaced => uint256 timestamp) private expiry;
+
+    constructor(address administrator_, uint256 root_, uint256 grace_) {
+        if (grace_ > 1 days) revert GraceTooLong();
+        administrator = administrator_;
+        grace = grace_;
+        change(root_);
+    }
+
+    function setRoot(uint256 root_) external {
+        if (msg.sender != administrator) revert NotAdministrator();
+        expiry[root] = block.timestamp + grace;
+        change(root_);
+    }
+
+    /// Reverts unless `candidate` is the current root, or was replaced less than `grace` seconds ago.
+    function requireValid(uint256 candidate) public view {
+        if (candidate != root && block.timestamp >= expiry[candidate]) revert UnknownRoot();
+    }
+
+    function change(uint256 root_) private {
+        if (root_ == 0 || root_ >= GROUP_ORDER) revert InvalidRoot();
+        root = root_;
+        emit RootChanged(root_);
+    }
+}

@@ -1,0 +1,58 @@
+//! Tests of the roots that the contract `Roots` accepts.
+
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::SolValue;
+use smart_contracts::abi::Roots;
+use smart_contracts::chain::Chain;
+use smart_contracts::contracts::ROOTS;
+
+use crate::support::{ALICE, arbitrary, assert_reverts, call, deploy, new_chain};
+
+const GRACE: u64 = 600;
+
+fn is_valid(chain: &Chain, roots: Address, candidate: U256) -> bool {
+    chain
+        .view(ALICE, roots, &Roots::requireValidCall { candidate })
+        .is_ok()
+}
+
+#[test]
+fn grace_counts_from_the_replacement_of_a_root() {
+    let (mut chain, [first, second, third]) = (new_chain(), [1, 2, 3].map(arbitrary));
+    let roots = deploy(&mut chain, ROOTS, &(ALICE, first, U256::from(GRACE)));
+    chain.skip_time(100 * GRACE);
+    call(&mut chain, roots, &Roots::setRootCall { root_: second });
+    chain.skip_time(GRACE - 1);
+    assert!(!is_valid(&chain, roots, third));
+    call(&mut chain, roots, &Roots::setRootCall { root_: third });
+    let valid = |chain: &Chain| [first, second, third].map(|root| is_valid(chain, roots, root));
+    assert_eq!(valid(&chain), [true, true, true]);
+    chain.skip_time(1);
+    assert_eq!(valid(&chain), [false, true, true]);
+    chain.skip_time(GRACE);
+    assert_eq!(valid(&chain), [false, false, true]);
+}
+
+#[test]
+fn root_zero_is_never_valid() {
+    let mut chain = new_chain();
+    let roots = deploy(&mut chain, ROOTS, &(ALICE, arbitrary(1), U256::from(GRACE)));
+    assert!(!is_valid(&chain, roots, U256::ZERO));
+    let zero = Roots::setRootCall { root_: U256::ZERO };
+    assert_reverts(
+        chain.call(ALICE, roots, U256::ZERO, &zero),
+        &Roots::InvalidRoot,
+    );
+    let arguments = (ALICE, U256::ZERO, U256::from(GRACE)).abi_encode();
+    assert_reverts(
+        chain.deploy(ALICE, &ROOTS.creation_code(), &arguments),
+        &Roots::InvalidRoot,
+    );
+}
+
+#[test]
+fn grace_is_at_most_one_day() {
+    let arguments = (ALICE, arbitrary(1), U256::from(86_401)).abi_encode();
+    let outcome = new_chain().deploy(ALICE, &ROOTS.creation_code(), &arguments);
+    assert_reverts(outcome, &Roots::GraceTooLong);
+}

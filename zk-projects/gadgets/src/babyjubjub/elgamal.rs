@@ -1,0 +1,98 @@
+//! Exponential ElGamal encryption: the sum of two ciphertexts encrypts the sum of their messages.
+//!
+//! ```text
+//! public key Y = x G        ciphertext of m: (A, B) = (r G, r Y + m G)        decryption: B - x A = m G
+//! ```
+//!
+//! The decryption gives `m G`, so m must be small enough for [`logarithms`] to find it. Anyone can change a ciphertext, so its sender must
+//! also prove that they know r. The scheme is from Cramer, Gennaro and Schoenmakers, *A Secure and Optimally Efficient Multi-Authority
+//! Election Scheme*, 1997, section 3.
+
+use ark_bn254::Fr;
+use ark_ec::{AffineRepr, CurveGroup};
+use ark_ff::{AdditiveGroup, PrimeField};
+
+use super::{G, Multiples, Point, PointVariable, ProjectivePoint, Scalar, multiply_base};
+use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
+
+/// Number of bits of the largest message that [`logarithms`] finds.
+pub const MESSAGE_BITS: usize = 48;
+
+/// Number of points that are converted to affine coordinates with one inversion.
+const BATCH: usize = 1024;
+/// Number of low bits of an entry of the table that hold its multiple.
+const INDEX_BITS: u32 = 25;
+
+/// Returns the ciphertext (A, B) of `message`. `randomness` must be secret, and must not be used twice.
+pub fn encrypt(key: Point, message: u64, randomness: Scalar) -> [Point; 2] {
+    [G * randomness, key * randomness + G * Scalar::from(message)].map(Point::from)
+}
+
+/// Computes [`encrypt`] in a circuit. Takes the bits of message and randomness, lowest first, which the caller must constrain to 0 or 1.
+///
+/// # Errors
+///
+/// If arkworks' constraint system returns an error.
+pub fn encrypt_variables(
+    circuit: &CircuitBuilder,
+    key: &Multiples,
+    message: &[Variable],
+    randomness: &[Variable],
+) -> Result<[PointVariable; 2], SynthesisError> {
+    let mask = key.multiply(circuit, randomness)?;
+    let masked = mask.add(circuit, &multiply_base(circuit, message)?)?;
+    Ok([multiply_base(circuit, randomness)?, masked])
+}
+
+/// For each point, finds the m with `point = m G` and `m <= largest`. Returns `None` if a point has no such m.
+///
+/// This is Shanks' baby-step giant-step method. For two points and a `largest` of 2^48, it needs 2^25 additions and 128 MiB.
+///
+/// # Panics
+///
+/// If `largest` has more than [`MESSAGE_BITS`] bits.
+#[must_use]
+pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u64; N]> {
+    assert!(largest >> MESSAGE_BITS == 0, "the range is too large");
+    // j G and -j G have the same y, so the table covers 2 * half + 1 numbers.
+    let half = largest.isqrt();
+    let small = walk(ProjectivePoint::ZERO, G, half + 1);
+    let mut table: Vec<u64> = small.map(|(j, y)| fingerprint(y) | j).collect();
+    table.sort_unstable();
+    let stride = 2 * half + 1;
+    let back = (-G * Scalar::from(stride)).into_affine();
+
+    let mut found = [0; N];
+    for (point, found) in points.into_iter().zip(&mut found) {
+        let steps = walk(point.into_group(), back, (largest + half) / stride + 1);
+        let mut candidates = steps.flat_map(|(step, y)| {
+            let (wanted, centre) = (fingerprint(y), step * stride);
+            let equal = table[table.partition_point(|entry| *entry < wanted)..].iter();
+            let multiples = equal.map(move |entry| entry ^ wanted);
+            let multiples = multiples.take_while(|j| j >> INDEX_BITS == 0);
+            multiples.flat_map(move |j| [centre + j, centre.wrapping_sub(j)])
+        });
+        *found = candidates.find(|m| *m <= largest && G * Scalar::from(*m) == point)?;
+    }
+    Some(found)
+}
+
+/// Returns i and the coordinate y of `start + i * step`, for each i below `count`.
+fn walk(mut point: ProjectivePoint, step: Point, count: u64) -> impl Iterator<Item = (u64, Fr)> {
+    let batches = (0..count).step_by(BATCH).flat_map(move |first| {
+        let (mut ys, mut zs) = (Vec::with_capacity(BATCH), Vec::with_capacity(BATCH));
+        for _ in first..count.min(first + BATCH as u64) {
+            ys.push(point.y);
+            zs.push(point.z);
+            point += step;
+        }
+        ark_ff::batch_inversion(&mut zs);
+        ys.into_iter().zip(zs).map(|(y, inverse)| y * inverse)
+    });
+    (0..).zip(batches)
+}
+
+/// Returns 39 bits of a coordinate, in the high bits of the result.
+fn fingerprint(y: Fr) -> u64 {
+    y.into_bigint().0[0] << INDEX_BITS
+}

@@ -1,0 +1,57 @@
+//! Tests that the three public inputs of a payload fix its words.
+
+use ark_bn254::Fr;
+use gadgets::payload::{enforce, inputs};
+
+use crate::common::{Solved, solve_with};
+
+pub(crate) fn solved(words: &[Fr], public: [Fr; 3]) -> Solved<()> {
+    solve_with(&public, |circuit| {
+        let words: Result<Vec<_>, _> = words
+            .iter()
+            .map(|word| circuit.private_input(*word))
+            .collect();
+        enforce(circuit, &words?)
+    })
+}
+
+fn words(count: u64) -> Vec<Fr> {
+    (1..=count).map(Fr::from).collect()
+}
+
+#[test]
+fn circuit_accepts_the_inputs_of_its_words() {
+    for count in [1, 15, 16, 31] {
+        assert_eq!(
+            solved(&words(count), inputs(&words(count))).unsatisfied(),
+            None
+        );
+    }
+}
+
+/// After seeing the challenge, a prover changes two words of the circuit so that the evaluation stays the same.
+#[test]
+fn words_with_the_same_evaluation_are_refused() {
+    let (honest, mut forged) = (words(20), words(20));
+    let [commitment, challenge, evaluation] = inputs(&honest);
+    forged[18] += Fr::from(1);
+    forged[19] -= challenge;
+    assert!(
+        solved(&forged, [commitment, challenge, evaluation])
+            .unsatisfied()
+            .is_some()
+    );
+    // The commitment is the only obstacle. A verifier computes another challenge for another commitment.
+    assert_eq!(
+        solved(&forged, [inputs(&forged)[0], challenge, evaluation]).unsatisfied(),
+        None
+    );
+}
+
+#[test]
+fn zeros_at_either_end_change_the_commitment() {
+    let (list, zero) = (words(15), [Fr::from(0)]);
+    for longer in [[&zero[..], &list].concat(), [&list[..], &zero].concat()] {
+        assert_ne!(inputs(&longer)[0], inputs(&list)[0]);
+    }
+}

@@ -1,0 +1,127 @@
+//! Reading a devnet while other commands change it.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use program::{Circuit, KeyDirectory};
+use proof::circuit::R1csCircuit;
+use proof::digest::Digest;
+use proof::verify::Verifier;
+use smart_contracts::chain::{Block, Chain};
+
+use crate::devnet::KEYS;
+use crate::{Error, Result, files, now};
+
+/// The inode, the length, and the time of the last change of a file.
+type FileVersion = (u64, u64, i64, i64);
+
+/// Access to the files of a devnet without its lock, for servers. Commands replace each file atomically, so a reader sees whole files.
+#[derive(Debug, Clone)]
+pub struct DevnetReader {
+    pub(crate) directory: PathBuf,
+    /// The last chain of [`Self::with_chain`], and the version of its file.
+    cached: Arc<Mutex<Option<(FileVersion, Chain)>>>,
+}
+
+impl DevnetReader {
+    pub(crate) fn new(directory: &Path) -> Self {
+        Self {
+            directory: directory.to_owned(),
+            cached: Arc::default(),
+        }
+    }
+
+    pub(crate) fn open(directory: &Path) -> Result<Self> {
+        if !Chain::exists(directory) {
+            return Err(Error::file(directory)(
+                "the directory has no chain: pass the --dir of your earlier commands",
+            ));
+        }
+        files::create_private_directory(directory)?;
+        files::entry(directory, "chain.json")?;
+        files::entry(directory, KEYS)?;
+        Ok(Self::new(directory))
+    }
+
+    /// Reads the current chain. Its next block has the current time.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read.
+    pub fn chain(&self) -> Result<Chain> {
+        let mut chain = Chain::load(&self.directory)?;
+        chain.set_block(Block {
+            number: chain.block().number + 1,
+            timestamp: now().max(chain.block().timestamp),
+        });
+        Ok(chain)
+    }
+
+    /// Runs `work` on the current chain, as [`Self::chain`] returns it. Reads the chain again only if its file has changed.
+    ///
+    /// # Errors
+    ///
+    /// If the chain cannot be read, or `work` fails.
+    pub fn with_chain<T>(&self, work: impl FnOnce(&Chain) -> Result<T>) -> Result<T> {
+        let path = self.directory.join("chain.json");
+        let file = path.metadata().map_err(Error::file(&path))?;
+        let version = (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
+        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let current = cached.take().filter(|(known, _)| *known == version);
+        let (_, chain) =
+            cached.insert(current.map_or_else(|| self.chain().map(|chain| (version, chain)), Ok)?);
+        chain.skip_time(now().saturating_sub(chain.block().timestamp));
+        work(chain)
+    }
+
+    /// Reads a file that [`crate::Devnet::write_file`] wrote.
+    ///
+    /// # Errors
+    ///
+    /// If the file cannot be read.
+    pub fn file(&self, folder: &str, name: &str) -> Result<Vec<u8>> {
+        let path = files::entry(&self.directory.join(folder), name)?;
+        fs::read(&path).map_err(Error::file(&path))
+    }
+
+    /// Returns the path of the key directory `name`, which may not exist.
+    #[must_use]
+    pub fn keys_path(&self, name: &str) -> PathBuf {
+        self.directory.join(KEYS).join(name)
+    }
+
+    /// Loads the verification key of the statement `S`.
+    ///
+    /// # Errors
+    ///
+    /// If the key is missing, damaged, or for another circuit.
+    pub fn verifier<S: R1csCircuit>(&self) -> Result<Verifier> {
+        let circuit = Circuit::of_statement::<S>()?;
+        Ok(self.keys::<S>().load_verifier(Some(&circuit))?.0)
+    }
+
+    /// Returns the content of the `.zkey` file of the statement `S`, and its SHA-256 digest.
+    ///
+    /// # Errors
+    ///
+    /// If the key is missing, damaged, or for another circuit.
+    pub fn zkey<S: R1csCircuit>(&self) -> Result<(Vec<u8>, String)> {
+        let manifest = self
+            .keys::<S>()
+            .load_manifest(Some(&Circuit::of_statement::<S>()?))?;
+        let path = self.keys::<S>().zkey_path(S::NAME);
+        let bytes = fs::read(&path).map_err(Error::file(&path))?;
+        match Digest::of(&bytes) == manifest.zkey {
+            true => Ok((bytes, manifest.zkey.to_string())),
+            false => Err(Error::file(&path)(
+                "the file is damaged: restore it from a backup",
+            )),
+        }
+    }
+
+    fn keys<S: R1csCircuit>(&self) -> KeyDirectory {
+        KeyDirectory::new(self.keys_path(S::NAME))
+    }
+}
