@@ -57,7 +57,7 @@ const TABLE: &[(&str, &str)] = &[
     ("circom", "proof program"),
     ("circuit-audit", "proof"),
     ("noir", "gadgets proof program circuit-audit"),
-    ("zk-store", "storage gadgets bn254"),
+    ("zk-store", "storage gadgets"),
     ("smart-contracts", "gadgets proof"),
     (
         "statement-suite",
@@ -67,13 +67,18 @@ const TABLE: &[(&str, &str)] = &[
         "devnet",
         "storage storage-tikv secrets program proof smart-contracts",
     ),
+    ("pages", "secrets command-line"),
     ("mixer", APPLICATION),
     ("token-transfer", APPLICATION),
     ("merkle-proof", APPLICATION),
     ("password-verifier", APPLICATION),
+    ("login", APPLICATION),
+    ("vote", APPLICATION),
+    ("rollup", APPLICATION),
+    ("browser", "gadgets ptau proof login vote"),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet mixer token-transfer merkle-proof password-verifier",
+        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet pages mixer token-transfer merkle-proof password-verifier login vote rollup",
     ),
     (
         "bench",
@@ -87,8 +92,7 @@ const TABLE: &[(&str, &str)] = &[
 ];
 
 /// Crates that an application of `zk-prove` may use. An application must not use another application.
-const APPLICATION: &str =
-    "storage zk-store gadgets circom proof statement-suite smart-contracts devnet";
+const APPLICATION: &str = "storage command-line zk-store gadgets circom proof statement-suite smart-contracts devnet pages";
 
 /// Crates that the tests of any crate may use.
 const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support"];

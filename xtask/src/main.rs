@@ -11,6 +11,7 @@ mod planted;
 mod run;
 mod sol;
 mod tidy;
+mod wasm;
 
 use std::process::ExitCode;
 
@@ -45,6 +46,8 @@ enum Verb {
     Planted(planted::Arguments),
     /// Compile the contracts with solc into smart-contracts/out (needs Node, and `npm ci` there)
     Sol(sol::Arguments),
+    /// Compile the prover for browsers into zk-projects/browser/package (needs the target wasm32-unknown-unknown)
+    Wasm(wasm::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -54,6 +57,7 @@ fn main() -> ExitCode {
         Verb::Edges => edges::run(),
         Verb::Tidy => tidy::run(),
         Verb::Planted(arguments) => planted::run(&arguments),
+        Verb::Wasm(arguments) => wasm::run(&arguments),
         Verb::Sol(arguments) => sol::run_verb(&arguments),
     };
     match outcome {

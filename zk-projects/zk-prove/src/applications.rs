@@ -27,6 +27,15 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
     ]),
     Entry(&mixer::cli::App, &[&Proves::<mixer::Withdraw>::new("withdraw from a pool of equal deposits without showing which was yours")]),
     Entry(&token_transfer::cli::App, &[&Proves::<token_transfer::JoinSplit>::new("transfer notes of a token without showing amounts or owners")]),
+    Entry(&login::cli::App, &[&Proves::<login::Credential>::new("show a minimum age and a region, under a pseudonym")]),
+    Entry(&vote::cli::App, &[
+        &Proves::<vote::Ballot>::new("cast an encrypted ballot as one of the voters"),
+        &Proves::<vote::Decryption>::new("decrypt the total of a vote with a trustee's share of the key"),
+    ]),
+    Entry(&rollup::cli::App, &[
+        &Proves::<rollup::Batch<16>>::new("apply 16 deposits, transfers and exits to the accounts of a rollup"),
+        &Proves::<rollup::Batch<2>>::new("the same for 2 operations, with a smaller key"),
+    ]),
 ];
 
 /// The applications that were passed to [`main_with`](crate::main_with). The list is global because clap builds commands without a

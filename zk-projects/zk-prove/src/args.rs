@@ -77,6 +77,11 @@ pub(crate) enum Command {
     /// Prove and verify with the files of any circuit
     #[command(subcommand)]
     Groth16(Groth16),
+    /// Serve a page that proves in your browser, with any key of snarkjs. Default port: 8003
+    #[command(
+        after_help = "Example:\n  zk-prove browser    # then open http://prover.localhost:8003, and choose a .zkey, a .wasm and input.json"
+    )]
+    Browser(pages::ListenArgs),
     /// Prove programs in the language Noir
     #[command(subcommand, after_help = noir::EXAMPLES)]
     Noir(noir::Noir),

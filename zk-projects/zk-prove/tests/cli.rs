@@ -6,6 +6,8 @@
 mod circom;
 #[path = "cli/noir.rs"]
 mod noir;
+#[path = "cli/pages.rs"]
+mod pages;
 #[path = "cli/systems.rs"]
 mod systems;
 #[path = "cli/walkthroughs.rs"]
@@ -410,7 +412,7 @@ fn demo_reports_accepted_proofs_and_refused_attacks() {
     let place = TempDir::new().unwrap();
     let rows = json(&done(place.path(), "demo --json"));
     let rows = rows.as_array().unwrap();
-    assert_eq!(rows.len(), 4);
+    assert_eq!(rows.len(), 7);
     for row in rows {
         assert_eq!(row["accepted"], true, "{row}");
         let attacks = row["attacks"].as_array().unwrap();

@@ -1,6 +1,7 @@
 //! Runs the commands.
 
 pub(crate) mod audit;
+mod browser;
 mod ceremony;
 mod circuit;
 mod export;
@@ -47,6 +48,7 @@ impl Outcome {
 pub(crate) fn run(arguments: Arguments) -> Result<Outcome, CliError> {
     let output = Output::new(arguments.json);
     match arguments.command {
+        Command::Browser(listen) => browser::serve(&listen),
         Command::List => statement::list(output),
         Command::ExampleInput { app } => statement::sample(&app),
         Command::Setup(arguments) => circuit::setup(&arguments, output),

@@ -35,10 +35,15 @@ fn run_page(page: &str) {
         })
         .collect();
     assert!(script.len() > 10, "the page has too few commands");
+    // Stop the page's servers even if a command fails.
+    let script = format!(
+        "trap 'kill $(jobs -p) 2> /dev/null || true' EXIT\n{}",
+        script.join("\n")
+    );
     let place = TempDir::new().unwrap();
     let programs = Path::new(env!("CARGO_BIN_EXE_zk-prove")).parent().unwrap();
     let output = Command::new("bash")
-        .args(["-euxo", "pipefail", "-c", &script.join("\n")])
+        .args(["-euxo", "pipefail", "-c", &script])
         .current_dir(place.path())
         .env(
             "PATH",
@@ -66,6 +71,24 @@ fn walkthrough_of_the_toolkit_works() {
 #[test]
 fn walkthrough_of_a_ceremony_works() {
     run_page("docs/zk-setup.md");
+}
+
+#[test]
+fn walkthrough_of_the_login_works() {
+    match test_support::is_installed("curl") {
+        true => run_page("zk-projects/login/README.md"),
+        false => test_support::skip("curl is not installed"),
+    }
+}
+
+#[test]
+fn walkthrough_of_the_vote_works() {
+    run_page("zk-projects/vote/README.md");
+}
+
+#[test]
+fn walkthrough_of_the_rollup_works() {
+    run_page("zk-projects/rollup/README.md");
 }
 
 #[cfg(feature = "noir")]

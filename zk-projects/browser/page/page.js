@@ -1,0 +1,81 @@
+// The page of `zk-prove browser`.
+import { load, ready } from "/prover/index.js";
+
+const element = (id) => document.getElementById(id);
+const show = (id, text) => (element(id).textContent = text);
+/** The chosen files by their extensions. */
+const files = {};
+let prover;
+let proved;
+
+/** Runs `task` while the page shows `title` with a running clock. `task` returns the final status. */
+async function work(title, task) {
+  const began = performance.now();
+  const seconds = () => `${((performance.now() - began) / 1000).toFixed(1)} s`;
+  const clock = setInterval(() => show("status", `${title} … ${seconds()}`), 100);
+  element("files").disabled = element("prove").disabled = element("result").hidden = true;
+  element("progress").hidden = false;
+  show("problem", "");
+  const status = await task(seconds).catch((error) => void show("problem", `${title} failed: ${error.message}.`));
+  clearInterval(clock);
+  show("status", status ?? "");
+  element("progress").hidden = true;
+  element("files").disabled = false;
+  element("prove").disabled = !(prover && (files.wtns || (files.wasm && files.json)));
+}
+
+async function add(chosen) {
+  for (const file of chosen) {
+    const kind = file.name.split(".").pop();
+    if (kind === "wtns") files.wasm = files.json = undefined;
+    if (kind === "wasm" || kind === "json") files.wtns = undefined;
+    files[kind] = file;
+    if (kind === "zkey") prover = void prover?.close();
+  }
+  show("input", files.wtns?.name ?? `${files.wasm?.name ?? "no .wasm"}, ${files.json?.name ?? "no input.json"}`);
+  if (prover || !files.zkey) return;
+  show("key", files.zkey.name);
+  show("origin", "–");
+  prover = await load(files.zkey);
+  const { constraints, insecure, contributors } = prover.info;
+  show("key", `${files.zkey.name}, ${constraints.toLocaleString("en")} constraints`);
+  show("origin", insecure || !contributors.length ? "one person, who can forge proofs. Use it only for development." : `a ceremony, according to the file: ${contributors.join(", ")}`);
+}
+
+async function readInput() {
+  const text = await files.json.text();
+  try {
+    return JSON.parse(text);
+  } catch {
+    // The parser's message would show a part of the secret input.
+    throw new Error(`${files.json.name} is not valid JSON`);
+  }
+}
+
+async function prove(seconds) {
+  proved = await prover.prove(files.wtns ? { witness: files.wtns } : { wasm: files.wasm, input: await readInput() });
+  const status = `Proved in ${seconds()}, with ${Math.ceil((await prover.memory()) / 2 ** 20)} MiB of memory.`;
+  for (const [id, content] of [["proof", proved.proof], ["public", proved.publicSignals]]) {
+    URL.revokeObjectURL(element(id).href);
+    element(id).href = URL.createObjectURL(new Blob([JSON.stringify(content, null, 1)], { type: "application/json" }));
+  }
+  show("signals", proved.publicSignals.join("\n"));
+  show("verdict", "");
+  element("result").hidden = false;
+  return status;
+}
+
+const choose = (list) => work("Reading the files", () => add([...list]));
+element("files").onchange = ({ target }) => choose(target.files);
+document.ondragover = (event) => event.preventDefault();
+document.ondrop = (event) => {
+  event.preventDefault();
+  if (!element("files").disabled) choose(event.dataTransfer.files);
+};
+element("prove").onclick = () => work("Proving", prove);
+element("verify").onclick = async () => {
+  const isValid = await prover.verify(proved);
+  element("verdict").className = isValid ? "good" : "bad";
+  show("verdict", isValid ? "The proof is valid for these public signals." : "The proof is not valid.");
+};
+work("Loading the prover", () => ready.then(() => ""));

@@ -1,0 +1,47 @@
+//! The prover as WebAssembly. `cargo xtask wasm` compiles it to `package/prover.wasm`, and `package/instance.js` calls it.
+//!
+//! The program imports nothing, so it cannot reach the network or the page. A call has three steps:
+//!
+//! 1. The caller gets room for each argument from [`argument`], and fills it. The first two arguments are the name of the operation and
+//!    a random seed of 32 bytes.
+//! 2. The caller calls [`run`].
+//! 3. The caller reads a text at [`result`]: a JSON document, or an error message.
+
+mod operations;
+
+use std::cell::RefCell;
+
+use proof::prove::Prover;
+use zeroize::Zeroizing;
+
+thread_local! {
+    static ARGUMENTS: RefCell<Vec<Zeroizing<Vec<u8>>>> = const { RefCell::new(Vec::new()) };
+    static RESULT: RefCell<String> = const { RefCell::new(String::new()) };
+    static PROVER: RefCell<Option<Prover>> = const { RefCell::new(None) };
+}
+
+/// Adds an argument of `length` bytes to the next call, and returns its address.
+#[unsafe(no_mangle)]
+pub extern "C" fn argument(length: usize) -> *mut u8 {
+    ARGUMENTS.with_borrow_mut(|arguments| arguments.push_mut(vec![0; length].into()).as_mut_ptr())
+}
+
+/// Runs the operation, and wipes its arguments. Returns the length of the result in bytes; for an error message, the negative length.
+#[unsafe(no_mangle)]
+pub extern "C" fn run() -> isize {
+    let arguments = ARGUMENTS.take();
+    let arguments: Vec<&[u8]> = arguments.iter().map(|bytes| &bytes[..]).collect();
+    let (text, sign) = match PROVER.with_borrow_mut(|prover| operations::run(prover, &arguments)) {
+        Ok(json) => (json, 1),
+        Err(error) => (error.to_string(), -1),
+    };
+    let length = text.len().cast_signed();
+    RESULT.set(text);
+    sign * length
+}
+
+/// Returns the address of the last result.
+#[unsafe(no_mangle)]
+pub extern "C" fn result() -> *const u8 {
+    RESULT.with_borrow(|text| text.as_ptr())
+}

@@ -1,0 +1,50 @@
+// Starts `zk-prove` and Chromium for the tests of the pages. ZK_PROVE is the path of the program.
+import assert from "node:assert/strict";
+import { execFileSync, spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { createInterface } from "node:readline";
+import axe from "axe-core";
+import { chromium } from "playwright-core";
+
+/** The working directory of all commands. */
+export const place = mkdtempSync(join(tmpdir(), "pages-"));
+const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: place, ...variables } });
+const servers = [];
+process.on("exit", () => {
+  servers.forEach((server) => server.kill());
+  rmSync(place, { recursive: true });
+});
+
+/** Runs a command whose arguments are separated by blanks, and returns its output. */
+export function run(command, variables) {
+  return execFileSync(process.env.ZK_PROVE, command.split(" "), { ...options(variables), encoding: "utf8", stdio: "pipe" }).trim();
+}
+
+/** Starts a server on a free port, and returns its URL. */
+export async function serve(command) {
+  const server = spawn(process.env.ZK_PROVE, `${command} --listen 127.0.0.1:0`.split(" "), options());
+  servers.push(server);
+  const [line] = await Promise.race([once(createInterface(server.stderr), "line"), once(server, "close")]);
+  return /http\S+/.exec(line)?.[0] ?? assert.fail(`${command}: ${line}`);
+}
+
+export function launch() {
+  const executablePath = execFileSync("sh", ["-c", "command -v chromium"], { encoding: "utf8" }).trim();
+  return chromium.launch({ executablePath });
+}
+
+/** Checks a page with axe, at the widths of a phone and a desktop, in light and dark. Saves pictures if SCREENSHOTS names a directory. */
+export async function checkLook(page, name) {
+  await page.evaluate(axe.source);
+  for (const [width, colorScheme] of [[375, "light"], [375, "dark"], [1280, "dark"], [1280, "light"]]) {
+    await page.setViewportSize({ width, height: 700 });
+    await page.emulateMedia({ colorScheme });
+    const { violations } = await page.evaluate(() => axe.run());
+    assert.deepEqual(violations.map(({ id, nodes }) => `${id}: ${nodes[0].html}`), [], `${name}, ${width}, ${colorScheme}`);
+    assert.ok(await page.evaluate(() => document.documentElement.scrollWidth <= innerWidth), `${name} is too wide`);
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: join(process.env.SCREENSHOTS, `${name}-${width}-${colorScheme}.png`), fullPage: true });
+  }
+}

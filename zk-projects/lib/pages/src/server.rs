@@ -1,0 +1,321 @@
+//! Accepts connections, and passes each request to a function.
+
+use std::convert::Infallible;
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::StatusCode;
+use hyper::body::{Bytes, Incoming};
+use hyper::header::{self, HeaderName, HeaderValue};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+
+use crate::{Request, Response, TEXT, respond, with_status};
+
+const MAX_CONNECTIONS: usize = 512;
+const MAX_HEAD_BYTES: usize = 64 << 10;
+const MAX_BODY_BYTES: usize = 4 << 10;
+/// Number of requests that are handled at the same time.
+const HANDLERS: usize = 4;
+/// Time for each of the TLS handshake, the head of the request, and its body.
+const READ_TIME: Duration = Duration::from_secs(5);
+/// Time for a whole connection, including the download of a large list.
+const CONNECTION_TIME: Duration = Duration::from_secs(300);
+
+/// Headers of every response, unless the handler sets them.
+const HEADERS: [(HeaderName, &str); 5] = [
+    (
+        header::CONTENT_SECURITY_POLICY,
+        "default-src 'none'; script-src 'self' 'wasm-unsafe-eval'; connect-src 'self'; worker-src 'self'; style-src 'self'; img-src data:; form-action 'self'; base-uri 'none'; frame-ancestors 'none'",
+    ),
+    (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    (header::REFERRER_POLICY, "same-origin"),
+    (header::CACHE_CONTROL, "no-store"),
+    (
+        HeaderName::from_static("cross-origin-opener-policy"),
+        "same-origin",
+    ),
+];
+
+type Handler = Arc<dyn Fn(&Request) -> Response + Send + Sync>;
+
+/// The command-line options of a web server.
+#[derive(Debug, Clone, clap::Args)]
+pub struct ListenArgs {
+    /// Address to listen on; port 0 chooses a free port. An address that other machines can reach needs --tls-cert
+    #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
+    listen: Option<SocketAddr>,
+    /// Address at which browsers reach the site, such as https://example.com. Default: a name that ends with .localhost
+    #[arg(long)]
+    url: Option<String>,
+    /// File with the site's certificate chain (PEM)
+    #[arg(long, value_name = "FILE", requires_all = ["tls_key", "url"])]
+    tls_cert: Option<PathBuf>,
+    /// File with the certificate's private key (PEM); only its owner may read it
+    #[arg(long, value_name = "FILE", requires = "tls_cert")]
+    tls_key: Option<PathBuf>,
+}
+
+/// The reason why a server cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum ServerError {
+    /// The address is not on loopback, and there is no certificate.
+    #[error(
+        "{0} can be reached from other machines: pass --tls-cert, --tls-key and --url, or listen on 127.0.0.1"
+    )]
+    Unencrypted(SocketAddr),
+    /// No name that ends with `.localhost` leads to the address.
+    #[error("{0} has no default name: pass --url, or listen on 127.0.0.1")]
+    NoUrl(SocketAddr),
+    /// The address cannot be used.
+    #[error("cannot listen on {0}: {1}; choose another address with --listen")]
+    Listen(SocketAddr, io::Error),
+    /// The certificate or its key is invalid.
+    #[error("{}: {}", .0.display(), .1)]
+    Tls(PathBuf, String),
+    /// The key's file cannot be read, or other users can read it.
+    #[error(transparent)]
+    Key(#[from] secrets::SecretError),
+    /// The operating system refused a resource.
+    #[error("cannot start the server: {0}")]
+    Start(#[from] io::Error),
+}
+
+/// A web server that listens, but does not answer yet.
+pub struct Site {
+    /// The address at which browsers reach the site.
+    pub url: String,
+    /// The address on which the server listens.
+    pub address: SocketAddr,
+    listeners: Vec<TcpListener>,
+    tls: Option<TlsAcceptor>,
+}
+
+impl ListenArgs {
+    /// Starts to listen. Without options, the site is `http://NAME.localhost:PORT`. On another port, the host's name contains the port,
+    /// because browsers send the cookies of a host to all its ports.
+    ///
+    /// # Errors
+    ///
+    /// [`ServerError`].
+    pub fn bind(&self, name: &str, port: u16) -> Result<Site, ServerError> {
+        let wanted = self.listen.unwrap_or(([127, 0, 0, 1], port).into());
+        let files = self.tls_cert.as_deref().zip(self.tls_key.as_deref());
+        let tls = files.map(|(cert, key)| acceptor(cert, key)).transpose()?;
+        if tls.is_none() && !wanted.ip().is_loopback() {
+            return Err(ServerError::Unencrypted(wanted));
+        }
+        if self.url.is_none()
+            && ![
+                IpAddr::from(Ipv4Addr::LOCALHOST),
+                Ipv6Addr::LOCALHOST.into(),
+            ]
+            .contains(&wanted.ip())
+        {
+            return Err(ServerError::NoUrl(wanted));
+        }
+        let (listeners, address) =
+            listen(wanted).map_err(|error| ServerError::Listen(wanted, error))?;
+        let url = match (&self.url, address.port()) {
+            (Some(url), _) => normalised(url),
+            (None, actual) if actual == port => format!("http://{name}.localhost:{port}"),
+            (None, actual) => format!("http://{name}-{actual}.localhost:{actual}"),
+        };
+        Ok(Site {
+            url,
+            address,
+            listeners,
+            tls,
+        })
+    }
+}
+
+/// Returns an address as browsers write it in the headers `Host` and `Origin`.
+fn normalised(url: &str) -> String {
+    let url = url.trim_end_matches('/').to_ascii_lowercase();
+    let default_port = if url.starts_with("https:") {
+        ":443"
+    } else {
+        ":80"
+    };
+    url.strip_suffix(default_port).unwrap_or(&url).to_owned()
+}
+
+/// Listens on `address`, and returns the actual address. Browsers try a name that ends with `.localhost` on both loopback addresses. So
+/// the server takes the port on both: otherwise another user of the machine could serve a false page on the second one.
+fn listen(wanted: SocketAddr) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
+    let first = TcpListener::bind(wanted)?;
+    let (address, mut listeners) = (first.local_addr()?, vec![first]);
+    let twin: IpAddr = match address.ip() {
+        IpAddr::V4(Ipv4Addr::LOCALHOST) => Ipv6Addr::LOCALHOST.into(),
+        IpAddr::V6(Ipv6Addr::LOCALHOST) => Ipv4Addr::LOCALHOST.into(),
+        _ => return Ok((listeners, address)),
+    };
+    match TcpListener::bind((twin, address.port())) {
+        Ok(second) => listeners.push(second),
+        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {}
+        Err(_) if wanted.port() == 0 => return listen(wanted),
+        Err(error) => return Err(error),
+    }
+    Ok((listeners, address))
+}
+
+fn acceptor(cert: &Path, key: &Path) -> Result<TlsAcceptor, ServerError> {
+    let invalid = |path: &Path, problem: String| ServerError::Tls(path.to_owned(), problem);
+    let chain = CertificateDer::pem_file_iter(cert).and_then(Iterator::collect);
+    let chain = chain.map_err(|error| invalid(cert, error.to_string()))?;
+    let private = PrivateKeyDer::from_pem_slice(&secrets::read_private(key)?);
+    let private = private.map_err(|_| invalid(key, "expected a private key (PEM)".to_owned()))?;
+    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let config = rustls::ServerConfig::builder_with_provider(provider)
+        .with_safe_default_protocol_versions()
+        .and_then(|builder| {
+            builder
+                .with_no_client_auth()
+                .with_single_cert(chain, private)
+        })
+        .map_err(|error| invalid(cert, error.to_string()))?;
+    Ok(TlsAcceptor::from(Arc::new(config)))
+}
+
+impl Site {
+    /// Answers requests until the process ends. `handler` may block.
+    ///
+    /// # Errors
+    ///
+    /// If the server cannot start.
+    pub fn serve(
+        self,
+        handler: impl Fn(&Request) -> Response + Send + Sync + 'static,
+    ) -> Result<Infallible, ServerError> {
+        let handler: Handler = Arc::new(handler);
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .max_blocking_threads(HANDLERS)
+            .enable_all()
+            .build()?;
+        runtime.block_on(async {
+            let places = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+            for listener in self.listeners {
+                listener.set_nonblocking(true)?;
+                let listener = tokio::net::TcpListener::from_std(listener)?;
+                tokio::spawn(accept(
+                    listener,
+                    places.clone(),
+                    self.tls.clone(),
+                    handler.clone(),
+                ));
+            }
+            std::future::pending().await
+        })
+    }
+}
+
+async fn accept(
+    listener: tokio::net::TcpListener,
+    places: Arc<Semaphore>,
+    tls: Option<TlsAcceptor>,
+    handler: Handler,
+) {
+    loop {
+        let place = places.clone().acquire_owned().await;
+        let Ok((stream, _)) = listener.accept().await else {
+            // The process may have no free file descriptor until a connection ends.
+            tokio::time::sleep(Duration::from_millis(100)).await;
+            continue;
+        };
+        let (tls, shared) = (tls.clone(), handler.clone());
+        // The handler owns the place. So a request keeps it until it is handled, even if its client has gone.
+        let handler: Handler = Arc::new(move |request| {
+            let _ = &place;
+            shared(request)
+        });
+        tokio::spawn(timeout(CONNECTION_TIME, async move {
+            match tls {
+                None => converse(stream, handler).await,
+                Some(tls) => {
+                    if let Ok(Ok(stream)) = timeout(READ_TIME, tls.accept(stream)).await {
+                        converse(stream, handler).await;
+                    }
+                }
+            }
+        }));
+    }
+}
+
+/// Answers one request, and closes the connection.
+async fn converse(stream: impl AsyncRead + AsyncWrite + Unpin, handler: Handler) {
+    let service = service_fn(|request| answer(request, handler.clone()));
+    let connection = http1::Builder::new()
+        .timer(TokioTimer::new())
+        .header_read_timeout(READ_TIME)
+        .max_buf_size(MAX_HEAD_BYTES)
+        .keep_alive(false)
+        .serve_connection(TokioIo::new(stream), service);
+    // A client that goes away or does not speak HTTP is not an error of the server.
+    let _ = connection.await;
+}
+
+async fn answer(
+    request: hyper::Request<Incoming>,
+    handler: Handler,
+) -> Result<hyper::Response<Full<Bytes>>, tokio::task::JoinError> {
+    let (head, body) = request.into_parts();
+    let mut response = match timeout(READ_TIME, Limited::new(body, MAX_BODY_BYTES).collect()).await
+    {
+        Ok(Ok(body)) => {
+            let request = Request::from_parts(head, body.to_bytes());
+            tokio::task::spawn_blocking(move || handler(&request)).await?
+        }
+        _ => {
+            let text = "The request is too large, or arrived too slowly.\n";
+            with_status(StatusCode::BAD_REQUEST, respond(TEXT, text))
+        }
+    };
+    for (name, value) in HEADERS {
+        let entry = response.headers_mut().entry(name);
+        entry.or_insert(HeaderValue::from_static(value));
+    }
+    Ok(response.map(Full::new))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn bind(address: &str) -> Result<Site, ServerError> {
+        let arguments = ListenArgs {
+            listen: address.parse().ok(),
+            url: None,
+            tls_cert: None,
+            tls_key: None,
+        };
+        arguments.bind("test", 1)
+    }
+
+    #[test]
+    fn public_address_needs_a_certificate() {
+        assert!(matches!(
+            bind("0.0.0.0:0"),
+            Err(ServerError::Unencrypted(_))
+        ));
+    }
+
+    #[test]
+    fn port_is_taken_on_both_loopback_addresses() {
+        let site = bind("127.0.0.1:0").unwrap();
+        let port = site.address.port();
+        assert!(TcpListener::bind((Ipv6Addr::LOCALHOST, port)).is_err());
+        assert_eq!(site.url, format!("http://test-{port}.localhost:{port}"));
+    }
+}

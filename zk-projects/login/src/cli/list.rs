@@ -1,0 +1,136 @@
+//! The issuer's list on the devnet: its root is in the contract `Roots`, and its content in two files that are named after the root.
+//!
+//! A change writes the new files first, then the root, and then removes the old files. After a crash, the contract's root has its files.
+
+use std::fmt;
+
+use alloy_primitives::{Address, U256};
+use ark_bn254::Fr;
+use devnet::{Devnet, DevnetReader, Error, OPERATOR, Result};
+use serde::Serialize;
+use smart_contracts::abi::Roots;
+use smart_contracts::chain::{CallError, Chain};
+use smart_contracts::contracts::ROOTS;
+use smart_contracts::words::{number, word};
+
+use crate::Credential;
+use crate::issuer::{Issuer, IssuerError};
+use crate::protocol::long_name;
+use crate::wallet::Enrolment;
+
+/// Name of the contract, and of the folder with the files.
+const NAME: &str = "login-list";
+/// Seconds for which a replaced root stays valid.
+pub(super) const GRACE: u64 = 600;
+
+/// The result of a change of the list.
+#[derive(Debug, Serialize)]
+pub(super) struct Change {
+    action: &'static str,
+    holder: String,
+    holders: usize,
+    pub(super) gas: u64,
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (action, holder) = (self.action, &self.holder);
+        writeln!(out, "The credential of holder {holder} is {action}.")?;
+        writeln!(out, "Credentials on the list: {}", self.holders)
+    }
+}
+
+pub(super) fn issue(devnet: &mut Devnet, enrolment: &Enrolment) -> Result<Change> {
+    // Services and wallets need the key.
+    let prover = devnet.load_prover::<Credential>()?;
+    devnet.verifier(&prover)?;
+    let empty = word(Issuer::default().list().root());
+    devnet.contract(NAME, ROOTS, &(OPERATOR, empty, U256::from(GRACE)))?;
+    change(devnet, "issued", |issuer| {
+        issuer.issue(enrolment).map(|()| enrolment.holder())
+    })
+}
+
+pub(super) fn revoke(devnet: &mut Devnet, digits: &str) -> Result<Change> {
+    change(devnet, "revoked", |issuer| issuer.revoke(digits))
+}
+
+/// Changes the list with `edit`, which returns the holder's id, and publishes the result.
+fn change(
+    devnet: &mut Devnet,
+    action: &'static str,
+    edit: impl FnOnce(&mut Issuer) -> std::result::Result<Fr, IssuerError>,
+) -> Result<Change> {
+    let (contract, root) = (address(devnet.chain())?, root(devnet.chain())?);
+    let mut issuer = Issuer::default();
+    if root != issuer.list().root() {
+        let [list, holders] = names(root).map(|name| devnet.reader().file(NAME, &name));
+        issuer = Issuer::from_bytes(&list?, &holders?, root).ok_or_else(|| {
+            Error::new(format_args!(
+                "the files in the folder {NAME} are damaged: restore the whole directory from a backup, and repeat all later revocations"
+            ))
+        })?;
+    }
+    let holder = edit(&mut issuer)?;
+    let root = issuer.list().root();
+    for (name, bytes) in names(root).iter().zip(issuer.to_bytes()) {
+        devnet.write_file(NAME, name, &bytes)?;
+    }
+    let call = Roots::setRootCall { root_: word(root) };
+    let gas = devnet.submit(OPERATOR, contract, U256::ZERO, &call)?.gas;
+    devnet.remove_files_except(NAME, &names(root))?;
+    Ok(Change {
+        action,
+        holder: long_name(holder),
+        holders: issuer.holders(),
+        gas,
+    })
+}
+
+/// Returns the current list as bytes, and its root from the chain.
+pub(super) fn read(devnet: &DevnetReader) -> Result<(Vec<u8>, Fr)> {
+    let mut current = root(&devnet.chain()?)?;
+    loop {
+        let list = devnet.file(NAME, &names(current)[0]);
+        // The issuer may have replaced the list in the meantime.
+        let earlier = current;
+        if list.is_err() {
+            current = root(&devnet.chain()?)?;
+        }
+        if current == earlier {
+            return Ok((list?, current));
+        }
+    }
+}
+
+/// Returns whether the contract accepts a root at the time of the chain's next block.
+pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
+    let call = Roots::requireValidCall {
+        candidate: word(root),
+    };
+    match chain.view(OPERATOR, address(chain)?, &call) {
+        Err(CallError::Reverted { .. }) => Ok(false),
+        outcome => Ok(outcome.map(|_| true)?),
+    }
+}
+
+/// Returns the address of the contract.
+pub(super) fn address(chain: &Chain) -> Result<Address> {
+    let missing =
+        "there is no list of credentials: run `zk-prove login issue` first, with the same --dir";
+    chain.named(NAME).ok_or_else(|| Error::new(missing))
+}
+
+/// Returns the current root.
+pub(super) fn root(chain: &Chain) -> Result<Fr> {
+    Ok(number(chain.view(
+        OPERATOR,
+        address(chain)?,
+        &Roots::rootCall {},
+    )?))
+}
+
+/// Returns the names of the files with the list and with the holders' ids.
+fn names(root: Fr) -> [String; 2] {
+    ["list", "holders"].map(|kind| format!("{}.{kind}", long_name(root)))
+}

@@ -1,0 +1,310 @@
+//! The command `zk-prove login`.
+
+mod demo;
+mod list;
+mod service_site;
+mod wallet_site;
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use ark_std::rand::rngs::OsRng;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use devnet::{
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
+    SMALL_ANONYMITY_SET, Unechoed, read_secret, write_secret,
+};
+use pages::ListenArgs;
+use serde::Serialize;
+use storage::{Engine, Reader};
+
+use crate::Credential;
+use crate::day::Day;
+use crate::protocol::{AGES, Address, Policy, Request, long_name, short_name};
+use crate::region::{Region, Regions};
+use crate::wallet::{Enrolment, Wallet};
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove login issue --wallet ann.wallet --born 2001-05-14 --region DE
+  zk-prove login serve --min-age 18 --regions EU,GB    # the service: http://service.localhost:8001
+  zk-prove login answer                                # the wallet's page: http://wallet.localhost:8002
+  zk-prove login revoke --holder 3f9a20c1
+  zk-prove login demo
+
+Other users of this machine can see arguments. To hide date and region, pass them in ZK_PROVE_BORN and ZK_PROVE_REGION.";
+
+/// Login with a credential: prove your age and region to a web site, under a pseudonym
+#[derive(Debug, Parser)]
+#[command(name = "login", after_help = EXAMPLES)]
+enum Command {
+    /// Create a wallet, and an enrolment file for the issuer. The issuer then never sees your secret
+    #[command(
+        after_help = "Example:\n  zk-prove login enrol --wallet ann.wallet --enrolment ann.enrolment --born 2001-05-14 --region DE"
+    )]
+    Enrol {
+        /// File to create for the wallet; only you can read it
+        #[arg(long, value_name = "FILE")]
+        wallet: PathBuf,
+        /// File to create for the issuer
+        #[arg(long, value_name = "FILE")]
+        enrolment: PathBuf,
+        #[command(flatten)]
+        attributes: Attributes,
+    },
+    /// As the issuer: add a person whose date of birth and region you have checked to the list
+    #[command(after_help = EXAMPLES)]
+    Issue {
+        #[command(flatten)]
+        place: DevnetArgs,
+        /// The holder's file from `enrol`
+        #[arg(long, value_name = "FILE", required_unless_present = "wallet")]
+        enrolment: Option<PathBuf>,
+        /// Instead of --enrolment, for trying it out: the holder's wallet, created if it does not exist. The issuer then knows the holder's secret
+        #[arg(long, value_name = "FILE")]
+        wallet: Option<PathBuf>,
+        #[command(flatten)]
+        attributes: Attributes,
+    },
+    /// As the issuer: remove a holder from the list. New logins fail after at most ten minutes; a session lasts up to eight hours
+    #[command(after_help = EXAMPLES)]
+    Revoke {
+        #[command(flatten)]
+        place: DevnetArgs,
+        /// The id that `issue` printed, or at least its first 8 digits
+        #[arg(long, value_name = "ID")]
+        holder: String,
+    },
+    /// As a service: run a web site with a login page, and with /check for a reverse proxy. Default port: 8001
+    #[command(after_help = EXAMPLES)]
+    Serve {
+        #[command(flatten)]
+        place: DevnetArgs,
+        /// Minimum age: 12, 14, 16, 18, 21, 25, 60 or 65; 0 allows any age
+        #[arg(long, value_name = "YEARS", value_parser = parse_age)]
+        min_age: u8,
+        /// Allowed country codes, separated by commas. EU stands for the members of the European Union
+        #[arg(long, value_name = "CODES", default_value = "any")]
+        regions: Regions,
+        /// Address of the wallet's page
+        #[arg(
+            long,
+            value_name = "URL",
+            default_value = "http://wallet.localhost:8002"
+        )]
+        wallet_url: Address,
+        #[command(flatten)]
+        listen: ListenArgs,
+    },
+    /// As a holder: serve the wallet's page (default port: 8002). With REQUEST, print the answer instead
+    #[command(
+        after_help = "Examples:\n  zk-prove login answer\n  zk-prove login answer login-request-1-12... --service http://service.localhost:8001 --wallet ann.wallet"
+    )]
+    Answer {
+        #[command(flatten)]
+        place: DevnetArgs,
+        /// The request that the service's page shows
+        #[arg(requires_all = ["service", "wallet"])]
+        request: Option<Request>,
+        /// Address of the service, from your browser's address bar. Give the answer only to this address
+        #[arg(long, value_name = "URL", requires = "request")]
+        service: Option<Address>,
+        /// File with the wallet
+        #[arg(long, value_name = "FILE")]
+        wallet: Option<PathBuf>,
+        /// Answer although the service asks for other conditions than last time, and so learns more about you
+        #[arg(long)]
+        accept_new_conditions: bool,
+        #[command(flatten)]
+        listen: ListenArgs,
+    },
+    /// Log in at two services and at a contract, and try attacks, in a temporary directory
+    #[command(after_help = EXAMPLES)]
+    Demo,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+struct Attributes {
+    /// Date of birth
+    #[arg(long, value_name = "YYYY-MM-DD", value_parser = Unechoed(str::parse::<Day>))]
+    born: Day,
+    /// Country code of ISO 3166-1, such as DE
+    #[arg(long, value_name = "CODE", value_parser = Unechoed(str::parse::<Region>))]
+    region: Region,
+}
+
+fn parse_age(text: &str) -> std::result::Result<u8, String> {
+    let age = text.parse().ok().filter(|age| AGES.contains(age));
+    age.ok_or_else(|| format!("wallets answer only for the ages {AGES:?}"))
+}
+
+/// The command `zk-prove login`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Enrol {
+                wallet,
+                enrolment,
+                attributes,
+            } => enrol(&wallet, &enrolment, attributes),
+            Command::Issue {
+                place,
+                enrolment,
+                wallet,
+                attributes,
+            } => {
+                let enrolment = match (enrolment, wallet) {
+                    (Some(path), _) => attributes.check(read_secret(&path)?, &path)?,
+                    (None, path) => attributes.open_wallet(&path.unwrap_or_default())?,
+                };
+                place.run(checked_keys, |devnet| {
+                    Report::new(&list::issue(devnet, &enrolment)?)
+                })
+            }
+            Command::Revoke { place, holder } => place.run(checked_keys, |devnet| {
+                Report::new(&list::revoke(devnet, &holder)?)
+            }),
+            Command::Serve {
+                place,
+                min_age,
+                regions,
+                wallet_url,
+                listen,
+            } => {
+                let policy = Policy { min_age, regions };
+                service_site::serve(place.reader()?, policy, wallet_url, &listen)
+            }
+            Command::Answer {
+                place,
+                request,
+                service,
+                wallet,
+                accept_new_conditions,
+                listen,
+            } => {
+                let (Some(request), Some(service), Some(wallet)) = (request, service, wallet)
+                else {
+                    return wallet_site::serve(place.reader()?, &listen);
+                };
+                let wallet = read_secret(&wallet)?;
+                place.run(checked_keys, |devnet| {
+                    answer(devnet, &wallet, (&service, &request), accept_new_conditions)
+                })
+            }
+            Command::Demo => self.demo_alone(),
+        }
+    }
+
+    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
+        demo::run(devnet)
+    }
+}
+
+impl Attributes {
+    /// Returns the enrolment of the wallet in a file. Creates the wallet if the file does not exist.
+    fn open_wallet(self, path: &Path) -> Result<Enrolment> {
+        if !path.try_exists().map_err(Error::file(path))? {
+            if Some(self.born) > Day::of_timestamp(devnet::now()) {
+                return Err(Error::new("the date of birth is in the future"));
+            }
+            let wallet = Wallet::random(self.born, self.region, &mut OsRng);
+            write_secret(path, &wallet.to_text())?;
+        }
+        self.check(read_secret::<Wallet>(path)?.enrolment(), path)
+    }
+
+    /// Refuses an enrolment with other attributes than those that the issuer has checked.
+    fn check(self, enrolment: Enrolment, path: &Path) -> Result<Enrolment> {
+        match enrolment.attributes() == (self.born, self.region) {
+            true => Ok(enrolment),
+            false => Err(Error::file(path)(
+                "the file contains another date of birth or region than --born and --region",
+            )),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Enrolled<'a> {
+    holder: String,
+    wallet: &'a Path,
+    enrolment: &'a Path,
+}
+
+impl fmt::Display for Enrolled<'_> {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (wallet, enrolment) = (self.wallet.display(), self.enrolment.display());
+        writeln!(
+            out,
+            "Keep {wallet} secret, and give {enrolment} to the issuer."
+        )
+    }
+}
+
+fn enrol(wallet: &Path, enrolment: &Path, attributes: Attributes) -> Result<Report> {
+    let content = attributes.open_wallet(wallet)?;
+    write_secret(enrolment, &content.to_text())?;
+    Report::new(&Enrolled {
+        holder: long_name(content.holder()),
+        wallet,
+        enrolment,
+    })
+}
+
+#[derive(Serialize)]
+struct Answered {
+    answer: String,
+    pseudonym: String,
+}
+
+impl fmt::Display for Answered {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "{}", self.answer)
+    }
+}
+
+/// Answers a request without a browser. Remembers the conditions of each service, because each new question tells it more.
+fn answer(
+    devnet: &Devnet,
+    wallet: &Wallet,
+    (service, request): (&Address, &Request),
+    accept_new_conditions: bool,
+) -> Result<Report> {
+    let (list, root) = list::read(&devnet.reader())?;
+    let prepared = wallet.prepare(service, request, (&list, root), devnet::now())?;
+    let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
+    let (store, history) = (
+        devnet.private_store("login-history")?,
+        wallet.history(service),
+    );
+    let stored = store.get(history.key().as_bytes())?.unwrap_or_default();
+    let disclosure = history.disclose(&String::from_utf8_lossy(&stored), request.policy);
+    if let (Some(warning), false) = (disclosure.warning, accept_new_conditions) {
+        return Err(Error::new(format_args!(
+            "the question has changed. {warning} To agree, pass --accept-new-conditions"
+        )));
+    }
+    store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;
+    let prover = devnet.load_prover::<Credential>()?;
+    let proof = prover.prove(&prepared.public, &prepared.private)?.proof;
+    let (name, holders) = (short_name(pseudonym), prepared.holders);
+    command_line::print_to_stderr(format_args!(
+        "This answer tells {service} that you are {policy}. It will know you as {name}. Credentials on the list: {holders}; you are hidden among those that meet these conditions."
+    ));
+    if (holders as u64) < SMALL_ANONYMITY_SET {
+        command_line::print_to_stderr(
+            "WARNING: the list is so short that the issuer can guess who you are.",
+        );
+    }
+    Report::new(&Answered {
+        answer: prepared.answer(proof).to_string(),
+        pseudonym: long_name(pseudonym),
+    })
+}

@@ -1,0 +1,221 @@
+//! The web site of a service.
+//!
+//! | path | purpose |
+//! |---|---|
+//! | `/`, `/login` | the login page, or the greeting. The wallet returns to `/login`, with the answer in the fragment |
+//! | `/login/start` | leads to the wallet's page, with a request in the fragment |
+//! | `/login/request` | returns a request as text, for scripts |
+//! | `/login/answer`, `/login/end` | POST: begins and ends a session |
+//! | `/check` | for a reverse proxy: 200 with the header `X-Pseudonym`, or 401 |
+//!
+//! Browsers send fragments to no server, so requests and answers appear in no log.
+
+use alloy_primitives::hex;
+use ark_bn254::Fr;
+use ark_std::rand::Rng;
+use ark_std::rand::rngs::OsRng;
+use command_line::print_to_stderr;
+use devnet::{DevnetReader, Error, Report, Result, now};
+use gadgets::context::keccak;
+use pages::header::{COOKIE, HeaderName, LOCATION, SET_COOKIE};
+use pages::{
+    CSS, HTML, JAVASCRIPT, ListenArgs, Method, Origin, Request, Response, StatusCode, TEXT, escape,
+    fill, respond, with_header, with_status,
+};
+
+use super::list;
+use crate::Credential;
+use crate::protocol::{Address, Answer, Policy, long_name, short_name};
+use crate::service::{SESSION_LIFETIME, Service, Token};
+
+/// The cookie that ties a request to a browser.
+const VISITOR: &str = "visitor";
+/// The cookie with the token of a session.
+const SESSION: &str = "session";
+
+struct ServiceSite {
+    service: Service,
+    devnet: DevnetReader,
+    wallet: Address,
+}
+
+/// Serves the site until the process ends.
+pub(super) fn serve(
+    devnet: DevnetReader,
+    policy: Policy,
+    wallet: Address,
+    listen: &ListenArgs,
+) -> Result<Report> {
+    list::address(&devnet.chain()?)?;
+    let verifier = devnet.verifier::<Credential>()?;
+    let server = listen.bind("service", 8001)?;
+    let address = server.url.parse::<Address>();
+    let address = address.map_err(|error| Error::new(format_args!("--url: {error}")))?;
+    print_to_stderr(format_args!(
+        "The service is at {address} (listening on {}). Ctrl-C stops it, and ends all sessions.",
+        server.address
+    ));
+    let site = ServiceSite {
+        service: Service::new(address, policy, verifier, OsRng.r#gen()),
+        devnet,
+        wallet,
+    };
+    match server.serve(move |request| site.handle(request))? {}
+}
+
+impl ServiceSite {
+    fn handle(&self, request: &Request) -> Response {
+        // Some proxies send another `Host` header here. That is safe, because a request from another host has no session cookie.
+        if request.uri().path() == "/check" {
+            return self.check(request);
+        }
+        let origin = Origin(self.service.address.as_str());
+        if !origin.admits(request) {
+            return origin.refusal();
+        }
+        match (request.method(), request.uri().path()) {
+            (&Method::GET, "/" | "/login") => match self.session(request) {
+                Some(pseudonym) => self.greeting(pseudonym),
+                None => self.login_page(request, ""),
+            },
+            (&Method::GET, "/login/start") => self.with_request(request, |code| {
+                let (wallet, service) = (&self.wallet, &self.service.address);
+                redirect(&format!("{wallet}/#service={service}&request={code}"))
+            }),
+            (&Method::GET, "/login/request") => {
+                self.with_request(request, |code| respond(TEXT, format!("{code}\n")))
+            }
+            (&Method::POST, "/login/answer") => self.log_in(request).unwrap_or_else(|error| {
+                let page = self.login_page(request, &format!("You are not logged in: {error}."));
+                with_status(StatusCode::FORBIDDEN, page)
+            }),
+            (&Method::POST, "/login/end") => {
+                if let Some(token) = self.cookie(request, SESSION) {
+                    self.service.log_out(&token);
+                }
+                self.with_cookie(SESSION, &[], redirect("/login"))
+            }
+            (&Method::GET, "/login/style.css") => respond(CSS, pages::STYLE),
+            (&Method::GET, "/login/service.js") => respond(JAVASCRIPT, include_str!("service.js")),
+            _ => pages::not_found(),
+        }
+    }
+
+    fn check(&self, request: &Request) -> Response {
+        let header = HeaderName::from_static("x-pseudonym");
+        match self.session(request) {
+            Some(pseudonym) => with_header(header, &long_name(pseudonym), respond(TEXT, "")),
+            None => {
+                let link = r#"<p>Please <a href="/login">log in</a> first.</p>"#;
+                with_status(StatusCode::UNAUTHORIZED, page("Not logged in", link))
+            }
+        }
+    }
+
+    fn log_in(&self, request: &Request) -> Result<Response> {
+        let visitor = self.cookie(request, VISITOR);
+        let visitor = visitor.ok_or_else(|| Error::new("this browser has not started a login"))?;
+        // An answer contains only letters, digits and hyphens, so a form encodes only the blanks around it.
+        let body = String::from_utf8_lossy(request.body());
+        let text = body.strip_prefix("answer=").unwrap_or(&body);
+        let answer: Answer = text.replace('+', " ").replace("%0D%0A", " ").parse()?;
+        let session: Token = OsRng.r#gen();
+        let is_valid_root = |root| {
+            let valid = self
+                .devnet
+                .with_chain(|chain| list::is_valid_root(chain, root));
+            valid.unwrap_or_else(|error| {
+                print_to_stderr(format_args!(
+                    "A login was refused, because the chain cannot be read: {error}"
+                ));
+                false
+            })
+        };
+        self.service
+            .log_in((&visitor, &session), &answer, is_valid_root, now())?;
+
+        let response = self.with_cookie(SESSION, &session, redirect("/"));
+        // A visitor cookie that stayed would link the next user of this browser to this one.
+        Ok(self.with_cookie(VISITOR, &[], response))
+    }
+
+    fn greeting(&self, pseudonym: Fr) -> Response {
+        let values = [
+            ("policy", &*self.service.policy.to_string()),
+            ("pseudonym", &long_name(pseudonym)),
+        ];
+        let title = format!("Hello, {}", short_name(pseudonym));
+        page(&title, &fill(include_str!("greeting.html"), &values))
+    }
+
+    fn login_page(&self, request: &Request, problem: &str) -> Response {
+        self.with_request(request, |code| {
+            let values = [
+                ("problem", &*escape(problem)),
+                ("policy", &self.service.policy.to_string()),
+                ("service", self.service.address.as_str()),
+                ("request", code),
+            ];
+            page("Log in", &fill(include_str!("login.html"), &values))
+        })
+    }
+
+    /// Creates a login request for the browser, and sets its cookie. `response` gets the request as text.
+    fn with_request(&self, request: &Request, response: impl FnOnce(&str) -> Response) -> Response {
+        let visitor = self
+            .cookie(request, VISITOR)
+            .unwrap_or_else(|| OsRng.r#gen());
+        let code = self.service.request(&visitor, now()).to_string();
+        self.with_cookie(VISITOR, &visitor, response(&code))
+    }
+
+    /// Returns the pseudonym of the browser's session, if it has one.
+    fn session(&self, request: &Request) -> Option<Fr> {
+        self.service
+            .pseudonym(&self.cookie(request, SESSION)?, now())
+    }
+
+    fn is_encrypted(&self) -> bool {
+        self.service.address.as_str().starts_with("https:")
+    }
+
+    /// Returns a name that differs between the services of one host. With the prefix `__Host-`, other hosts cannot set the cookie.
+    fn cookie_name(&self, kind: &str) -> String {
+        let prefix = if self.is_encrypted() { "__Host-" } else { "" };
+        let service = keccak(self.service.address.as_str().as_bytes());
+        format!("{prefix}login-{kind}-{}", hex::encode(&service[..4]))
+    }
+
+    fn cookie(&self, request: &Request, kind: &str) -> Option<Token> {
+        let start = self.cookie_name(kind) + "=";
+        let lines = request.headers().get_all(COOKIE).into_iter();
+        let mut cookies = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
+        let value =
+            cookies.find_map(|cookie| cookie.trim_ascii().strip_prefix(start.as_bytes()))?;
+        hex::decode_to_array(value).ok()
+    }
+
+    /// Sets a cookie. An empty value removes it.
+    fn with_cookie(&self, kind: &str, value: &[u8], response: Response) -> Response {
+        let seconds = if value.is_empty() {
+            0
+        } else {
+            SESSION_LIFETIME
+        };
+        let secure = if self.is_encrypted() { "; Secure" } else { "" };
+        let (name, value) = (self.cookie_name(kind), hex::encode(value));
+        let cookie =
+            format!("{name}={value}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}");
+        with_header(SET_COOKIE, &cookie, response)
+    }
+}
+
+fn page(title: &str, content: &str) -> Response {
+    let values = [("title", title), ("content", content)];
+    respond(HTML, fill(include_str!("service.html"), &values))
+}
+
+fn redirect(target: &str) -> Response {
+    let response = with_header(LOCATION, target, respond(TEXT, ""));
+    with_status(StatusCode::SEE_OTHER, response)
+}

@@ -1,0 +1,75 @@
+// The wallet's page. A link can only fill it: nothing is proved without a click.
+import { load } from "/prover/index.js";
+
+const element = (id) => document.getElementById(id);
+const show = (id, text) => (element(id).textContent = text);
+const fragment = new URLSearchParams(location.hash.slice(1));
+const [service, request] = [fragment.get("service"), fragment.get("request")];
+/** Milliseconds for which the button stays disabled after the page gets the focus, so that another page cannot direct a click to it. */
+const CLICK_DELAY = 500;
+
+async function fetchList() {
+  const response = await fetch("/list");
+  if (!response.ok) throw new Error(await response.text());
+  return response.arrayBuffer();
+}
+
+function fail(error) {
+  element("review").hidden = true;
+  show("status", "");
+  show("problem", `No login: ${error.message}.`);
+}
+
+/** Shows what the service would learn, and waits for the click. */
+async function review(wallet, loading) {
+  element("review").hidden = true;
+  show("problem", "");
+  show("status", "Loading the key and the issuer's list …");
+  const [prover, list] = await loading;
+  const call = (name, ...values) => prover.call(name, wallet, service, ...values);
+  const historyKey = await call("login-history");
+  const inputs = () => [request, list, String(Math.floor(Date.now() / 1000))];
+  const stored = localStorage.getItem(historyKey);
+  const found = await call("login-review", stored ?? "", ...inputs());
+  show("service", found.service);
+  show("policy", found.policy);
+  show("name", found.name);
+  show("known", found.isKnown ? "like last time" : "only at this site");
+  show("holders", `The issuer's list has ${found.holders.toLocaleString("en")} ${found.holders === 1 ? "entry" : "entries"}. ${found.holders < 10 ? "With so few, the issuer can guess who you are." : "You are hidden among those that meet these conditions."}`);
+  show("changed", found.warning ? `The question has changed. ${found.warning}` : "");
+  show("status", "");
+  element("review").hidden = false;
+  enableSoon();
+  element("agree").onclick = () => {
+    // Another tab may have answered this site in the meantime.
+    if (localStorage.getItem(historyKey) !== stored) return review(wallet, loading).catch(fail);
+    localStorage.setItem(historyKey, found.entry);
+    element("review").hidden = element("choose").hidden = true;
+    show("status", "Creating the proof …");
+    call("login-answer", ...inputs())
+      .then((answer) => location.replace(`${found.service}/login#answer=${answer}`))
+      .catch(fail);
+  };
+}
+
+let timer;
+function enableSoon() {
+  clearTimeout(timer);
+  element("agree").disabled = true;
+  timer = setTimeout(() => (element("agree").disabled = false), CLICK_DELAY);
+}
+
+addEventListener("focus", enableSoon);
+document.addEventListener("visibilitychange", enableSoon);
+addEventListener("hashchange", () => location.reload());
+
+if (service && request) {
+  const digest = document.querySelector("main").dataset.key;
+  const loading = Promise.all([load(`/${digest}.zkey`, { digest }), fetchList()]);
+  loading.catch(fail);
+  show("title", "A site asks you to log in");
+  element("choose").hidden = false;
+  element("file").onchange = ({ target }) => target.files[0]?.slice(0, 1024).text().then((wallet) => review(wallet, loading)).catch(fail);
+} else {
+  element("idle").hidden = false;
+}

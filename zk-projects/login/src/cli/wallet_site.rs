@@ -1,0 +1,75 @@
+//! The web site of the wallet. The server has only public data: the browser reads the wallet's file, and creates the proof.
+
+use std::sync::{Mutex, PoisonError};
+
+use command_line::print_to_stderr;
+use devnet::{DevnetReader, Error, Report, Result};
+use gadgets::encoding::number_bytes;
+use pages::header::CACHE_CONTROL;
+use pages::{
+    BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT, fill,
+    respond, with_header, with_status,
+};
+
+use super::list;
+use crate::Credential;
+use crate::protocol::Address;
+
+/// Serves the site until the process ends.
+pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report> {
+    list::address(&devnet.chain()?)?;
+    let (key, digest) = devnet.zkey::<Credential>()?;
+    // The name of the key's file contains its digest, so browsers may keep it for ever.
+    let key = with_header(
+        CACHE_CONTROL,
+        "max-age=31536000, immutable",
+        respond(BINARY, key),
+    );
+    let key_path = format!("/{digest}.zkey");
+    let page = fill(include_str!("wallet.html"), &[("digest", &digest)]);
+
+    let server = listen.bind("wallet", 8002)?;
+    let address = server.url.parse::<Address>();
+    let address = address.map_err(|error| Error::new(format_args!("--url: {error}")))?;
+    print_to_stderr(format_args!(
+        "The wallet is at {address} (listening on {}). Begin the login at a service. Ctrl-C stops the wallet.",
+        server.address
+    ));
+    let cache = Mutex::default();
+    let handle = move |request: &Request| {
+        let origin = Origin(address.as_str());
+        match request.uri().path() {
+            _ if !origin.admits(request) => origin.refusal(),
+            "/" => respond(HTML, page.clone()),
+            "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
+            "/list" => current_list(&devnet, &cache),
+            path if path == key_path => key.clone(),
+            path => pages::shared_file(path),
+        }
+    };
+    match server.serve(handle)? {}
+}
+
+/// Returns the root from the chain, followed by the whole list. A request for one path would show the server who logs in.
+/// All responses for the same root share the memory in `cache`.
+fn current_list(devnet: &DevnetReader, cache: &Mutex<Response>) -> Response {
+    let mut cached = cache.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut refresh = || -> Result<()> {
+        if !cached
+            .body()
+            .starts_with(&number_bytes(devnet.with_chain(list::root)?))
+        {
+            let (list, root) = list::read(devnet)?;
+            *cached = respond(BINARY, [&number_bytes(root)[..], &list].concat());
+        }
+        Ok(())
+    };
+    match refresh() {
+        Ok(()) => cached.clone(),
+        Err(error) => {
+            print_to_stderr(error);
+            let response = respond(TEXT, "the issuer's list cannot be read");
+            with_status(StatusCode::SERVICE_UNAVAILABLE, response)
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! The issuer's side: the list of credentials.
+
+use ark_bn254::Fr;
+use ark_ff::AdditiveGroup;
+use gadgets::encoding::{number_bytes, read_number};
+use gadgets::merkle::Tree;
+
+use crate::protocol::long_name;
+use crate::statement::TREE;
+use crate::wallet::Enrolment;
+
+/// The public list, and the id of the holder of each leaf. The issuer does not keep dates of birth or regions.
+#[derive(Debug, Clone)]
+pub struct Issuer {
+    list: Tree<3>,
+    /// For each leaf: its holder, or 0 after revocation.
+    holders: Vec<Fr>,
+}
+
+/// The reason why the list cannot be changed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum IssuerError {
+    /// The holder has a credential.
+    #[error("the holder {} is already on the list", long_name(*.0))]
+    AlreadyListed(Fr),
+    /// The list has 2^20 leaves.
+    #[error("the list is full")]
+    Full,
+    /// No holder's id begins with the given digits.
+    #[error(
+        "no holder on the list has this id: pass at least 8 digits of the id that `issue` printed"
+    )]
+    UnknownHolder,
+    /// Several ids begin with the given digits.
+    #[error("the ids of several holders begin with these digits: pass more digits")]
+    SeveralHolders,
+}
+
+impl Default for Issuer {
+    fn default() -> Self {
+        Self {
+            list: Tree::new(TREE),
+            holders: Vec::new(),
+        }
+    }
+}
+
+impl Issuer {
+    /// Returns the list, which all holders need.
+    #[must_use]
+    pub fn list(&self) -> &Tree<3> {
+        &self.list
+    }
+
+    /// Returns the number of credentials that are not revoked.
+    #[must_use]
+    pub fn holders(&self) -> usize {
+        self.holders.iter().filter(|id| **id != Fr::ZERO).count()
+    }
+
+    /// Adds a credential. The caller must have checked its attributes, and that this person has no other credential.
+    ///
+    /// # Errors
+    ///
+    /// [`IssuerError::AlreadyListed`] or [`IssuerError::Full`].
+    pub fn issue(&mut self, enrolment: &Enrolment) -> Result<(), IssuerError> {
+        if enrolment.holder() == Fr::ZERO || self.holders.contains(&enrolment.holder()) {
+            return Err(IssuerError::AlreadyListed(enrolment.holder()));
+        }
+        let appended = self.list.append(&[enrolment.leaf()]);
+        appended.map_err(|_| IssuerError::Full)?;
+        self.holders.push(enrolment.holder());
+        Ok(())
+    }
+
+    /// Removes the credential of the holder whose [id](long_name) begins with `digits`, and returns this id.
+    ///
+    /// # Errors
+    ///
+    /// [`IssuerError::UnknownHolder`] or [`IssuerError::SeveralHolders`].
+    pub fn revoke(&mut self, digits: &str) -> Result<Fr, IssuerError> {
+        let is_meant =
+            |id: Fr| digits.len() >= 8 && id != Fr::ZERO && long_name(id).starts_with(digits);
+        let mut found = (0..self.holders.len()).filter(|index| is_meant(self.holders[*index]));
+        let index = found.next().ok_or(IssuerError::UnknownHolder)?;
+        if found.next().is_some() {
+            return Err(IssuerError::SeveralHolders);
+        }
+        let removed = self.list.set(index as u64, Fr::ZERO);
+        removed.expect("each holder has a leaf");
+        Ok(std::mem::take(&mut self.holders[index]))
+    }
+
+    /// Returns the public list and the private ids as bytes.
+    #[must_use]
+    pub fn to_bytes(&self) -> [Vec<u8>; 2] {
+        let holders = self.holders.iter().copied().flat_map(number_bytes);
+        [self.list.to_bytes(), holders.collect()]
+    }
+
+    /// Reads the result of [`Self::to_bytes`]. Returns `None` if the bytes are damaged, or the list does not have the root `root`.
+    #[must_use]
+    pub fn from_bytes(list: &[u8], holders: &[u8], root: Fr) -> Option<Self> {
+        let mut computed = Tree::new(TREE);
+        computed
+            .append(Tree::from_bytes(TREE, list)?.all_leaves())
+            .ok()?;
+        let holders: Vec<Fr> = holders.chunks(32).map(read_number).collect::<Option<_>>()?;
+        let fits = computed.root() == root && holders.len() as u64 == computed.leaves();
+        fits.then_some(Self {
+            list: computed,
+            holders,
+        })
+    }
+}

@@ -1,0 +1,27 @@
+//! Login with a credential: a service learns "at least 18, in one of these regions", and a pseudonym that only this service can recognise.
+//!
+//! # How it works
+//!
+//! ```text
+//! holder                          issuer                           service
+//! Wallet::enrolment   ------->    Issuer::issue
+//!                     <-------    the list of all leaves; its root goes to the contract `Roots`
+//!                     <--------------------------------------      Service::request
+//! Wallet::prepare, and a proof    --------------------------->     Service::log_in
+//! ```
+//!
+//! The module [`statement`] describes the proof. The README lists the attacks that it prevents, and those that it does not.
+
+mod circuit;
+#[cfg(feature = "cli")]
+pub mod cli;
+pub mod day;
+pub mod history;
+pub mod issuer;
+pub mod protocol;
+pub mod region;
+pub mod service;
+pub mod statement;
+pub mod wallet;
+
+pub use statement::Credential;

@@ -1,0 +1,266 @@
+//! The command `zk-prove rollup`.
+
+mod demo;
+mod ether;
+mod fold;
+mod run;
+mod show;
+mod user;
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{Address, U256};
+use ark_std::rand::rngs::OsRng;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use devnet::{
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
+    StoreArgs, parse_duration, read_secret, write_secret,
+};
+use serde::Serialize;
+use smart_contracts::contracts::ROLLUP;
+use storage::Engine;
+
+use self::ether::Ether;
+use self::run::BatchProver;
+use crate::ledger::Ledger;
+use crate::operation::Wallet;
+use crate::operator::Store;
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove rollup open
+  zk-prove rollup deposit --wallet ann.wallet 5         # Ann gets account 1
+  zk-prove rollup send --wallet ann.wallet --to 2 1.5
+  zk-prove rollup run                                   # the operator
+  zk-prove rollup show
+  zk-prove rollup exit --wallet ann.wallet              # works without the operator, too
+  zk-prove rollup demo";
+
+/// Name of the contract, and of the operator's store.
+const NAME: &str = "rollup";
+
+/// Rollup: transfers outside of the chain, proved in batches, with an exit that needs no operator
+#[derive(Debug, Parser)]
+#[command(name = "rollup", after_help = EXAMPLES)]
+enum Command {
+    /// Create the key, and deploy the contract
+    #[command(after_help = EXAMPLES)]
+    Open {
+        #[command(flatten)]
+        place: StoreArgs,
+        /// Number of operations in a batch. The key has 320 MB for 16, and 40 MB for 2
+        #[arg(long, value_name = "N", default_value = "16", value_parser = PossibleValuesParser::new(["2", "16"]).try_map(|text| text.parse::<usize>()))]
+        batch_size: usize,
+        /// Time that the operator has for a request, at most 30d. After it, users can freeze the rollup and leave
+        #[arg(long, value_name = "DURATION", default_value = "3d", value_parser = parse_duration)]
+        exit_delay: u32,
+    },
+    /// Deposit ether of the local chain. The first deposit creates the wallet, and opens its account
+    #[command(after_help = EXAMPLES)]
+    Deposit {
+        #[command(flatten)]
+        user: UserArgs,
+        /// Amount in ether, at least 0.01
+        amount: Ether,
+    },
+    /// Sign a transfer, and give it to the operator. All transfers are public
+    #[command(after_help = EXAMPLES)]
+    Send {
+        #[command(flatten)]
+        place: StoreArgs,
+        /// File with the sender's seed
+        #[arg(long, value_name = "FILE")]
+        wallet: PathBuf,
+        /// Number of the receiver's account. With 0, the amount leaves the rollup, and `withdraw` collects it
+        #[arg(long, value_name = "ACCOUNT", env = "ZK_PROVE_TO_ACCOUNT")]
+        to: u16,
+        /// Amount in ether
+        amount: Ether,
+        /// Send although the same transfer is already waiting for a batch
+        #[arg(long)]
+        again: bool,
+    },
+    /// Collect the ether that you have sent to account 0
+    #[command(after_help = EXAMPLES)]
+    Withdraw(UserArgs),
+    /// Be the operator: prove and submit a batch whenever there is work
+    #[command(after_help = EXAMPLES)]
+    Run {
+        #[command(flatten)]
+        place: StoreArgs,
+        /// Stop when there is no more work
+        #[arg(long)]
+        once: bool,
+    },
+    /// Take all your ether out. Each call takes the next step, and says what to wait for
+    #[command(after_help = EXAMPLES)]
+    Exit(UserArgs),
+    /// Show accounts and batches from the chain, and the transfers that wait in the store
+    #[command(after_help = EXAMPLES)]
+    Show(StoreArgs),
+    /// Prove all batches at once with Nova, and compare the gas. Needs the separate program zk-prove-fold
+    #[command(
+        after_help = "Examples:\n  zk-prove rollup fold --out history\n  zk-prove rollup fold --out history --verify"
+    )]
+    Fold(fold::Fold),
+    /// Run a rollup whose operator disappears, once with data on the chain and once without, in a temporary directory
+    #[command(after_help = EXAMPLES)]
+    Demo,
+}
+
+#[derive(Debug, Args)]
+struct UserArgs {
+    #[command(flatten)]
+    place: DevnetArgs,
+    /// File with the user's seed; only you can read it
+    #[arg(long, value_name = "FILE")]
+    wallet: PathBuf,
+}
+
+/// The command `zk-prove rollup`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Open {
+                place,
+                batch_size,
+                exit_delay,
+            } => place.run(checked_keys, |devnet| open(devnet, batch_size, exit_delay)),
+            Command::Deposit { user, amount } => user.place.run(checked_keys, |devnet| {
+                let ledger = ledger(devnet)?;
+                // Save the seed before the ether leaves.
+                if !user
+                    .wallet
+                    .try_exists()
+                    .map_err(Error::file(&user.wallet))?
+                {
+                    write_secret(&user.wallet, &Wallet::random(&mut OsRng).to_text())?;
+                    command_line::print_to_stderr(format_args!(
+                        "Created the wallet {}. Keep a copy: it is the only key to its ether.",
+                        user.wallet.display()
+                    ));
+                }
+                Report::new(&user::deposit(
+                    devnet,
+                    &ledger,
+                    &read_secret(&user.wallet)?,
+                    amount,
+                )?)
+            }),
+            Command::Send {
+                place,
+                wallet,
+                to,
+                amount,
+                again,
+            } => {
+                let wallet = read_secret(&wallet)?;
+                place.run(checked_keys, |devnet| {
+                    Report::new(&user::send(
+                        devnet,
+                        &ledger(devnet)?,
+                        &wallet,
+                        (to, amount),
+                        again,
+                    )?)
+                })
+            }
+            Command::Withdraw(user) => {
+                let wallet = read_secret(&user.wallet)?;
+                user.place.run(checked_keys, |devnet| {
+                    Report::new(&user::withdraw(devnet, &ledger(devnet)?, &wallet)?)
+                })
+            }
+            Command::Exit(user) => {
+                let wallet = read_secret(&user.wallet)?;
+                user.place.run(checked_keys, |devnet| {
+                    Report::new(&user::exit(devnet, &ledger(devnet)?, &wallet)?)
+                })
+            }
+            Command::Run { place, once } => run::operate(&place, &checked_keys, once),
+            Command::Show(place) => place.run(checked_keys, |devnet| {
+                Report::new(&show::Overview::of(devnet, &ledger(devnet)?)?)
+            }),
+            Command::Fold(fold) => fold.run(checked_keys),
+            Command::Demo => self.demo_alone(),
+        }
+    }
+
+    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
+        demo::run(devnet)
+    }
+}
+
+#[derive(Serialize)]
+struct Opened {
+    contract: Address,
+    batch_size: usize,
+    exit_delay_s: u64,
+}
+
+impl fmt::Display for Opened {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            contract,
+            batch_size,
+            ..
+        } = self;
+        writeln!(
+            out,
+            "The rollup {contract} is open, with batches of {batch_size} operations."
+        )
+    }
+}
+
+fn open(devnet: &mut Devnet, batch_size: usize, exit_delay: u32) -> Result<Report> {
+    if devnet.chain().named(NAME).is_some() {
+        return Err(Error::new(
+            "this directory already has a rollup: choose another directory with --dir",
+        ));
+    }
+    // Open the store now, so that the devnet remembers --store.
+    devnet.shared_store(NAME)?;
+    command_line::print_to_stderr("Creating a development key. This can take a minute ...");
+    let verifier = BatchProver::load(devnet, batch_size)?.verifier(devnet)?;
+    let arguments = (
+        verifier,
+        OPERATOR,
+        U256::from(batch_size),
+        U256::from(exit_delay),
+    );
+    Report::new(&Opened {
+        contract: devnet.contract(NAME, ROLLUP, &arguments)?,
+        batch_size,
+        exit_delay_s: exit_delay.into(),
+    })
+}
+
+/// Reads the state of the devnet's rollup.
+fn ledger(devnet: &Devnet) -> Result<Ledger> {
+    let missing =
+        || Error::new("there is no rollup: run `zk-prove rollup open` first, with the same --dir");
+    let contract = devnet.chain().named(NAME).ok_or_else(missing)?;
+    Ok(Ledger::read(devnet.chain(), contract)?)
+}
+
+fn store(devnet: &Devnet, ledger: &Ledger) -> Result<Store<Box<dyn Engine>>> {
+    Ok(Store::new(devnet.shared_store(NAME)?, ledger))
+}
+
+fn refuse_frozen(ledger: &Ledger) -> Result<()> {
+    match ledger.frozen {
+        true => Err(Error::new(
+            "the rollup is frozen for good: users take their ether out with `zk-prove rollup exit`",
+        )),
+        false => Ok(()),
+    }
+}

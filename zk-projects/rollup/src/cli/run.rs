@@ -1,0 +1,194 @@
+//! The operator. It locks the directory only to load the key, to plan and to submit, so users can work while it proves.
+//!
+//! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until the chain shows that its nonce is used.
+
+use std::fmt;
+use std::time::Duration;
+
+use alloy_primitives::Address;
+use ark_bn254::Fr;
+use command_line::print_to_stderr;
+use devnet::{
+    CheckedKeyCache, Devnet, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs,
+    TimedProof, milliseconds,
+};
+use serde::Serialize;
+use smart_contracts::words::proof_argument;
+
+use super::{ledger, refuse_frozen, store};
+use crate::Batch;
+use crate::ledger::Ledger;
+use crate::operator::Plan;
+use crate::statement::Steps;
+
+/// Time between two looks for work.
+const PAUSE: Duration = Duration::from_millis(500);
+/// Time until the operator tries again after an error. An attempt can keep the directory locked until the store times out, so users need this pause.
+const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
+
+/// The key for one of the batch sizes.
+pub(super) enum BatchProver {
+    Two(LoadedProver<Batch<2>>),
+    Sixteen(LoadedProver<Batch<16>>),
+}
+
+impl BatchProver {
+    pub(super) fn load(devnet: &Devnet, batch_size: usize) -> Result<Self> {
+        match batch_size {
+            2 => devnet.load_prover().map(Self::Two),
+            _ => devnet.load_prover().map(Self::Sixteen),
+        }
+    }
+
+    pub(super) fn verifier(&self, devnet: &mut Devnet) -> Result<Address> {
+        match self {
+            Self::Two(prover) => devnet.verifier(prover),
+            Self::Sixteen(prover) => devnet.verifier(prover),
+        }
+    }
+
+    fn prove(&self, batch: &Steps) -> Result<TimedProof> {
+        match self {
+            Self::Two(prover) => prover.prove(&batch.public(), batch),
+            Self::Sixteen(prover) => prover.prove(&batch.public(), batch),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Done {
+    batches: usize,
+}
+
+impl fmt::Display for Done {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "No work is left. Batches submitted: {}", self.batches)
+    }
+}
+
+struct Operator<'a> {
+    place: &'a StoreArgs,
+    checked_keys: &'a CheckedKeyCache,
+    prover: BatchProver,
+    /// The root for which the store's accounts are known to be up to date.
+    stored_root: Option<Fr>,
+}
+
+/// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns when there is no work, or at an error.
+pub(super) fn operate(
+    place: &StoreArgs,
+    checked_keys: &CheckedKeyCache,
+    once: bool,
+) -> Result<Report> {
+    let mut devnet = wait_for(place, checked_keys)?;
+    let first = ledger(&devnet)?;
+    refuse_frozen(&first)?;
+    print_to_stderr("Loading the key ...");
+    let prover = BatchProver::load(&devnet, first.batch_size)?;
+    prover.verifier(&mut devnet)?;
+    let reader = devnet.reader();
+    drop(devnet);
+    print_to_stderr("The operator is running.");
+
+    let mut operator = Operator {
+        place,
+        checked_keys,
+        prover,
+        stored_root: None,
+    };
+    let mut batches = 0;
+    loop {
+        match operator.work() {
+            Ok(true) => batches += 1,
+            Ok(false) if once => return Report::new(&Done { batches }),
+            Ok(false) => std::thread::sleep(PAUSE),
+            Err(error) if once => return Err(error),
+            Err(error) => {
+                if let Ok(chain) = reader.chain() {
+                    refuse_frozen(&Ledger::read(&chain, first.contract)?)?;
+                }
+                print_to_stderr(format_args!("The operator will try again: {error}"));
+                std::thread::sleep(PAUSE_AFTER_ERROR);
+            }
+        }
+    }
+}
+
+/// Opens the devnet as soon as no other command uses it.
+fn wait_for(place: &StoreArgs, checked_keys: &CheckedKeyCache) -> Result<Devnet> {
+    loop {
+        match place.open(checked_keys.clone()) {
+            Err(error) if error.kind() == ErrorKind::InUse => {
+                print_to_stderr("Waiting for another command ...");
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+impl Operator<'_> {
+    /// Proves and submits one batch. Returns false if there is no work.
+    fn work(&mut self) -> Result<bool> {
+        let devnet = wait_for(self.place, self.checked_keys)?;
+        let ledger = ledger(&devnet)?;
+        refuse_frozen(&ledger)?;
+        let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
+        if is_quiet && !store(&devnet, &ledger)?.has_transfers()? {
+            return Ok(false);
+        }
+        let Some(batch) = next_batch(&devnet, &ledger)? else {
+            self.stored_root = Some(ledger.root);
+            return Ok(false);
+        };
+        drop(devnet);
+        let timed = self.prover.prove(&batch)?;
+        let gas = submit(
+            &mut wait_for(self.place, self.checked_keys)?,
+            &ledger,
+            &batch,
+            &timed,
+        )?;
+        let (number, time) = (
+            ledger.batches.len() + 1,
+            milliseconds(timed.witness + timed.proving),
+        );
+        print_to_stderr(format_args!(
+            "Batch {number} is on the chain: proved in {time} ms, {gas} gas."
+        ));
+        Ok(true)
+    }
+}
+
+/// Returns the next batch, or `None` if there is no work.
+pub(super) fn next_batch(devnet: &Devnet, ledger: &Ledger) -> Result<Option<Steps>> {
+    let mut plan = match store(devnet, ledger).and_then(|store| Ok(store.plan(ledger)?)) {
+        // Requests need only the chain. If they waited for the store, users could freeze the rollup.
+        Err(error) if !ledger.waiting().is_empty() => {
+            print_to_stderr(format_args!(
+                "The next batch has no transfers, because the store failed: {error}"
+            ));
+            Plan::of_queue(ledger.state()?, ledger)?
+        }
+        plan => plan?,
+    };
+    if plan.orders.is_empty() {
+        return Ok(None);
+    }
+    Ok(Some(Steps::new(
+        &mut plan.state,
+        &plan.orders,
+        ledger.batch_size,
+        ledger.domain,
+    )?))
+}
+
+/// Sends a batch to the contract, and returns the gas.
+pub(super) fn submit(
+    devnet: &mut Devnet,
+    ledger: &Ledger,
+    batch: &Steps,
+    timed: &TimedProof,
+) -> Result<u64> {
+    let call = ledger.submit_call(batch, proof_argument(&timed.proof));
+    Ok(devnet.call(OPERATOR, ledger.contract, &call)?.gas)
+}

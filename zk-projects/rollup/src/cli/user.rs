@@ -1,0 +1,295 @@
+//! The commands of a user.
+
+use std::fmt;
+
+use alloy_primitives::U256;
+use devnet::{Devnet, Error, OPERATOR, Result};
+use serde::Serialize;
+use smart_contracts::abi::Rollup::{self, Request};
+
+use super::ether::Ether;
+use super::{refuse_frozen, store};
+use crate::ledger::{Ledger, escape_call};
+use crate::operation::{EXIT_NONCE_STEP, Operation, Order, Wallet};
+use crate::operator::MAX_PENDING;
+
+/// Returns the wallet's account, and the request that opens it.
+pub(super) fn account<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<(u16, &'l Request)> {
+    let owner = wallet.owner();
+    let found = ledger
+        .openings()
+        .find(|(_, request)| request.sender == owner);
+    found.ok_or_else(|| {
+        Error::new("this wallet has no account in the rollup: run `zk-prove rollup deposit` first")
+    })
+}
+
+#[derive(Serialize)]
+pub(super) struct Deposited {
+    account: u16,
+    amount: Ether,
+    pub(super) gas: u64,
+}
+
+impl fmt::Display for Deposited {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            account,
+            amount,
+            gas,
+        } = self;
+        writeln!(
+            out,
+            "Deposited {amount} ether to account {account} ({gas} gas). The operator's next batch credits it."
+        )
+    }
+}
+
+/// Creates ether for the wallet's owner on the local chain, and deposits it.
+pub(super) fn deposit(
+    devnet: &mut Devnet,
+    ledger: &Ledger,
+    wallet: &Wallet,
+    amount: Ether,
+) -> Result<Deposited> {
+    refuse_frozen(ledger)?;
+    let (owner, value) = (wallet.owner(), U256::from(amount.0));
+    devnet.fund(owner, value);
+    let (account, gas) = match account(ledger, wallet) {
+        Ok((account, _)) => {
+            let call = Rollup::depositCall { account };
+            (
+                account,
+                devnet.submit(owner, ledger.contract, value, &call)?.gas,
+            )
+        }
+        Err(_) => {
+            let call = Rollup::openCall {
+                key: wallet.public_key().map(smart_contracts::words::word),
+            };
+            let gas = devnet.submit(owner, ledger.contract, value, &call)?.gas;
+            (
+                account(&Ledger::read(devnet.chain(), ledger.contract)?, wallet)?.0,
+                gas,
+            )
+        }
+    };
+    Ok(Deposited {
+        account,
+        amount,
+        gas,
+    })
+}
+
+#[derive(Serialize)]
+pub(super) struct Sent {
+    from: u16,
+    to: u16,
+    amount: Ether,
+    nonce: u64,
+}
+
+impl fmt::Display for Sent {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            from, to, amount, ..
+        } = self;
+        writeln!(
+            out,
+            "The transfer of {amount} ether from account {from} to account {to} waits for the operator. It is final when a batch contains it."
+        )
+    }
+}
+
+/// Signs a transfer, and stores it for the operator. Without `again`, refuses a copy of a pending transfer.
+pub(super) fn send(
+    devnet: &mut Devnet,
+    ledger: &Ledger,
+    wallet: &Wallet,
+    (to, amount): (u16, Ether),
+    again: bool,
+) -> Result<Sent> {
+    refuse_frozen(ledger)?;
+    let (from, store) = (account(ledger, wallet)?.0, store(devnet, ledger)?);
+    let plan = store.plan(ledger)?;
+    if !again
+        && plan
+            .transfers()
+            .any(|pending| (pending.from, pending.to, pending.amount) == (from, to, amount.0))
+    {
+        return Err(Error::new(
+            "the same transfer is already waiting for a batch; nothing was sent. To pay a second time, pass --again",
+        ));
+    }
+    if plan.transfers().count() >= MAX_PENDING {
+        return Err(Error::new(
+            "too many transfers are waiting for the operator; nothing was sent. Try again after its next batch",
+        ));
+    }
+    let mut outcome = plan.outcome;
+    let sender = outcome.get(from)?;
+    let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
+    outcome.apply(&Order::Signed(transfer), ledger.domain).map_err(|error| {
+        let balance = Ether(sender.balance);
+        Error::new(format_args!("{error}; nothing was sent. After its pending operations, your account {from} has {balance} ether"))
+    })?;
+    devnet.take_effect(|| store.add(&transfer))?;
+    Ok(Sent {
+        from,
+        to,
+        amount,
+        nonce: sender.nonce,
+    })
+}
+
+#[derive(Serialize)]
+pub(super) struct Withdrawn {
+    paid: Ether,
+}
+
+impl fmt::Display for Withdrawn {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.paid.0 {
+            0 => writeln!(
+                out,
+                "Nothing is ready: no batch contains a new transfer from you to account 0. To take out everything, run `zk-prove rollup exit`."
+            ),
+            _ => writeln!(out, "The contract has paid you {} ether.", self.paid),
+        }
+    }
+}
+
+/// Returns the ether that has left an account, and waits in the contract for the owner.
+pub(super) fn owed(devnet: &Devnet, ledger: &Ledger, account: u16) -> Result<Ether> {
+    let call = Rollup::owedCall {
+        account: U256::from(account),
+    };
+    Ok(Ether(
+        devnet
+            .chain()
+            .view(OPERATOR, ledger.contract, &call)?
+            .saturating_to(),
+    ))
+}
+
+/// Collects the ether that has left the wallet's account.
+pub(super) fn withdraw(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Withdrawn> {
+    let (number, opening) = account(ledger, wallet)?;
+    let paid = owed(devnet, ledger, number)?;
+    if paid.0 > 0 {
+        devnet.call(
+            opening.sender,
+            ledger.contract,
+            &Rollup::withdrawCall {
+                opening: opening.clone(),
+            },
+        )?;
+    }
+    Ok(Withdrawn { paid })
+}
+
+/// The result of one call of `exit`.
+#[derive(Default, Serialize)]
+pub(super) struct Exit {
+    /// The ether that the contract paid to the owner.
+    pub(super) paid: Ether,
+    /// The gas of the call `escape`, if there was one.
+    pub(super) escape_gas: Option<u64>,
+    frozen: bool,
+    /// If an exit is waiting for the operator: the seconds until the rollup can be frozen.
+    seconds_left: Option<u64>,
+}
+
+impl fmt::Display for Exit {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.frozen {
+            writeln!(
+                out,
+                "The rollup is frozen, because its operator ignored a request. Your exit needs only the chain's data."
+            )?;
+        }
+        if self.paid.0 > 0 {
+            writeln!(out, "The contract has paid you {} ether.", self.paid)?;
+        }
+        match self.seconds_left {
+            None => writeln!(out, "You have no ether left in the rollup."),
+            Some(seconds) => writeln!(
+                out,
+                "Your exit waits for the operator. It cancels those of your transfers that are not executed before it.\nRun this command again when a batch contains the exit. If the operator does nothing for {seconds} s, running it again stops the rollup for all users, and pays you."
+            ),
+        }
+    }
+}
+
+/// Takes the next step of an exit. It never uses the operator's store.
+pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Result<Exit> {
+    let (owner, (number, opening)) = (wallet.owner(), account(ledger, wallet)?);
+    let (before, now) = (
+        devnet.chain().balance(owner),
+        devnet.chain().block().timestamp,
+    );
+    let mut outcome = ledger.accounts()?;
+    for order in ledger.waiting_orders() {
+        outcome.apply(&order, ledger.domain)?;
+    }
+    let is_own_exit = |request: &Request| Operation::of_word(request.operation).from == number;
+    let (has_asked, own) = (
+        ledger.waiting().iter().any(is_own_exit),
+        outcome.get(number)?,
+    );
+    // An account that transfers have emptied needs an exit too, because only that cancels its other signatures.
+    let needs_exit = own.balance > 0 || own.nonce % EXIT_NONCE_STEP != 0;
+    let deadline = ledger.waiting().first().map_or(now, |oldest| oldest.time) + ledger.exit_delay;
+
+    let mut exit = Exit::default();
+    if ledger.frozen || (has_asked && deadline <= now) {
+        exit.frozen = true;
+        exit.escape_gas = leave_frozen(devnet, ledger, opening)?;
+    } else {
+        withdraw(devnet, ledger, wallet)?;
+        if needs_exit && !has_asked {
+            devnet.call(
+                owner,
+                ledger.contract,
+                &Rollup::requestExitCall {
+                    opening: opening.clone(),
+                },
+            )?;
+        }
+        exit.seconds_left = (needs_exit || has_asked).then(|| deadline.saturating_sub(now));
+    }
+    exit.paid = Ether((devnet.chain().balance(owner) - before).saturating_to());
+    Ok(exit)
+}
+
+/// Freezes the rollup unless it is frozen, and takes out the account's balance and the owner's waiting deposits. Returns the gas of `escape`.
+fn leave_frozen(devnet: &mut Devnet, ledger: &Ledger, opening: &Request) -> Result<Option<u64>> {
+    let (owner, contract) = (opening.sender, ledger.contract);
+    if let (false, Some(oldest)) = (ledger.frozen, ledger.waiting().first()) {
+        devnet.call(
+            owner,
+            contract,
+            &Rollup::freezeCall {
+                oldest: oldest.clone(),
+            },
+        )?;
+    }
+    for request in ledger.waiting() {
+        let is_deposit = Operation::of_word(request.operation).amount > 0;
+        if is_deposit && request.sender == owner && !ledger.is_paid_out(request) {
+            devnet.call(
+                owner,
+                contract,
+                &Rollup::refundCall {
+                    request: request.clone(),
+                },
+            )?;
+        }
+    }
+    match escape_call(&ledger.state()?, opening) {
+        Some(call) if !ledger.is_paid_out(opening) => {
+            Ok(Some(devnet.call(owner, contract, &call)?.gas))
+        }
+        _ => Ok(None),
+    }
+}

@@ -1,0 +1,192 @@
+//! Operations. Each one is a transfer between two accounts. Account 0 stands for the ether outside of the rollup.
+//!
+//! | operation | from | to | authorised by |
+//! |---|---|---|---|
+//! | deposit | 0 | an account, which may be new | the contract's queue |
+//! | transfer | an account | an account, or 0 for an exit | the sender's signature |
+//! | forced exit of the whole balance | an account | 0 | the contract's queue |
+//! | empty place of a batch | 0 | 0 | its amount is 0 |
+
+use std::str::FromStr;
+
+use alloy_primitives::{Address, U256, keccak256};
+use ark_bn254::Fr;
+use ark_std::rand::{CryptoRng, Rng, RngCore};
+use gadgets::babyjubjub::eddsa::{Signature, SigningKey};
+use gadgets::encoding::{ChecksumTextError, decode_checksummed, encode_checksummed};
+use gadgets::poseidon::hash;
+use serde::{Deserialize, Serialize};
+use smart_contracts::words::number;
+use zeroize::Zeroizing;
+
+/// Position of the lowest bit of each field in an operation's word. The amount has the bits 0 to 127.
+pub(crate) const FROM: usize = 128;
+pub(crate) const TO: usize = 144;
+pub(crate) const QUEUED: usize = 160;
+pub(crate) const OPENS: usize = 161;
+
+/// A forced exit skips this many nonces. Otherwise the operator could execute an old transfer after the user's next deposit.
+pub(crate) const EXIT_NONCE_STEP: u64 = 1 << 32;
+
+const PREFIX: &str = "keyproof-rollup-1-";
+
+/// Amounts as decimal strings, for serde. Most programs cannot read numbers of 128 bits from JSON.
+pub(crate) mod wei_text {
+    use serde::{Deserialize, Deserializer, Serializer, de::Error};
+
+    pub(crate) fn serialize<S: Serializer>(wei: &u128, out: S) -> Result<S::Ok, S::Error> {
+        out.collect_str(wei)
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(input: D) -> Result<u128, D::Error> {
+        String::deserialize(input)?
+            .parse()
+            .map_err(D::Error::custom)
+    }
+}
+
+/// The public data of an operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation {
+    /// The amount in wei.
+    #[serde(with = "wei_text")]
+    pub amount: u128,
+    /// The sender's account.
+    pub from: u16,
+    /// The receiver's account.
+    pub to: u16,
+    /// True if the contract authorises the operation, so that it needs no signature.
+    pub queued: bool,
+    /// True if the operation creates the receiver's account.
+    pub opens: bool,
+}
+
+impl Operation {
+    /// The operation that fills an empty place of a batch.
+    pub const EMPTY: Self = Self {
+        amount: 0,
+        from: 0,
+        to: 0,
+        queued: true,
+        opens: false,
+    };
+
+    /// Returns the operation as the word that the contract gets.
+    #[must_use]
+    pub fn word(&self) -> U256 {
+        U256::from(self.amount)
+            | U256::from(self.from) << FROM
+            | U256::from(self.to) << TO
+            | U256::from(self.queued) << QUEUED
+            | U256::from(self.opens) << OPENS
+    }
+
+    /// Reads the result of [`Self::word`].
+    #[must_use]
+    pub fn of_word(word: U256) -> Self {
+        Self {
+            amount: word.wrapping_to(),
+            from: (word >> FROM).wrapping_to(),
+            to: (word >> TO).wrapping_to(),
+            queued: word.bit(QUEUED),
+            opens: word.bit(OPENS),
+        }
+    }
+
+    /// Returns whether this is a forced exit.
+    #[must_use]
+    pub fn is_forced_exit(&self) -> bool {
+        self.queued && self.from != 0
+    }
+
+    /// Returns the number by which the operation raises the sender's nonce.
+    #[must_use]
+    pub fn nonce_step(&self) -> u64 {
+        match self.is_forced_exit() {
+            true => EXIT_NONCE_STEP,
+            false => (!self.queued).into(),
+        }
+    }
+
+    /// Returns the number that the sender signs. `domain` stands for the contract.
+    #[must_use]
+    pub fn message(&self, nonce: u64, domain: Fr) -> Fr {
+        hash(&[number(self.word()), nonce.into(), domain])
+    }
+}
+
+/// An operation with the data that the operator needs for it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Order {
+    /// A request from the contract's queue, with the key of a new account. The amount of a forced exit is ignored.
+    Queued(Operation, [Fr; 2]),
+    /// A transfer from a user.
+    Signed(Transfer),
+}
+
+/// A signed transfer. It stays valid until the sender's account has used its nonce, or has had a forced exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Transfer {
+    /// Amount, sender and receiver.
+    pub operation: Operation,
+    /// The nonce that the sender's account must have.
+    pub nonce: u64,
+    /// The sender's signature of [`Operation::message`].
+    pub signature: Signature,
+}
+
+/// The seed of a user. Wiped when dropped, never printed.
+#[derive(Clone)]
+pub struct Wallet(Zeroizing<[u8; 32]>);
+
+proof::secret_debug!(Wallet);
+
+impl Wallet {
+    /// Creates a random seed.
+    pub fn random<R: RngCore + CryptoRng>(random: &mut R) -> Self {
+        Self(Zeroizing::new(random.r#gen()))
+    }
+
+    /// Returns the seed as text.
+    #[must_use]
+    pub fn to_text(&self) -> Zeroizing<String> {
+        encode_checksummed(PREFIX, &*self.0)
+    }
+
+    /// Returns the public key of the user's account.
+    #[must_use]
+    pub fn public_key(&self) -> [Fr; 2] {
+        SigningKey::from_seed(&self.0).public_key()
+    }
+
+    /// Returns the user's address on a local chain, which checks no signatures.
+    #[must_use]
+    pub fn owner(&self) -> Address {
+        Address::from_word(keccak256(keccak256(*self.0)))
+    }
+
+    /// Signs a transfer of `amount` wei between two accounts.
+    #[must_use]
+    pub fn sign(&self, [from, to]: [u16; 2], amount: u128, nonce: u64, domain: Fr) -> Transfer {
+        let operation = Operation {
+            amount,
+            from,
+            to,
+            ..Operation::default()
+        };
+        Transfer {
+            operation,
+            nonce,
+            signature: SigningKey::from_seed(&self.0).sign(operation.message(nonce, domain)),
+        }
+    }
+}
+
+impl FromStr for Wallet {
+    type Err = ChecksumTextError;
+
+    fn from_str(text: &str) -> Result<Self, ChecksumTextError> {
+        decode_checksummed(PREFIX, text).map(Self)
+    }
+}

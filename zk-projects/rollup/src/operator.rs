@@ -1,0 +1,320 @@
+//! The operator's store, and the order in which it applies operations.
+//!
+//! ```text
+//! rollup/DOMAIN/account/NUMBER       key.x, key.y, balance (16 bytes), nonce (8)
+//! rollup/DOMAIN/pending/FROM NONCE   amount (16 bytes), to (2), R.x, R.y, s
+//! rollup/DOMAIN/signed/FROM NONCE AMOUNT TO     the same; never removed, because the chain has no signatures, and `fold` needs them
+//! ```
+//!
+//! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are compared with the contract's root and
+//! rebuilt from the chain, and each transfer is verified. An attacker can hide or delay transfers that no batch contains yet.
+
+use ark_bn254::Fr;
+use gadgets::babyjubjub::eddsa::Signature;
+use gadgets::encoding::{number_bytes, read_number};
+use storage::{Batch, Direction, Engine, KeyRange};
+use zk_store::Transaction;
+
+use crate::ledger::{Ledger, MissingData};
+use crate::operation::{Operation, Order, Transfer};
+use crate::state::{Accounts, OperationError, State};
+use crate::step::{Account, TREE};
+
+/// Maximum number of changes in one transaction, which then stays within the limits of every storage engine.
+const PIECE: usize = 1 << 12;
+/// Maximum number of pending transfers that a plan looks at. It limits the time for which a full store keeps the operator busy.
+pub const MAX_PENDING: usize = 1_024;
+/// Length of the first two fields of a stored transfer, in bytes.
+const AMOUNT_AND_RECEIVER: usize = 18;
+
+/// The accounts and the pending transfers of one rollup, in a storage engine.
+#[derive(Debug)]
+pub struct Store<E> {
+    engine: E,
+    domain: Fr,
+}
+
+/// An error from [`Store`].
+#[derive(Debug, thiserror::Error)]
+pub enum OperatorError {
+    /// The engine failed.
+    #[error(transparent)]
+    Storage(#[from] storage::Error),
+    /// Neither the store nor the chain has the accounts of the contract's root.
+    #[error(transparent)]
+    MissingData(#[from] MissingData),
+}
+
+/// The work that waits for the operator.
+#[derive(Debug)]
+pub struct Plan {
+    /// The state at the contract's root.
+    pub state: State,
+    /// The waiting requests, followed by the transfers that can be applied after them, in order.
+    pub orders: Vec<Order>,
+    /// The accounts after all orders.
+    pub outcome: Accounts,
+}
+
+impl Plan {
+    /// Returns the work that the contract's queue demands, without any transfer. `state` is the state at the contract's root.
+    ///
+    /// # Errors
+    ///
+    /// If a request cannot be applied to `state`.
+    pub fn of_queue(state: State, ledger: &Ledger) -> Result<Self, MissingData> {
+        let (mut outcome, orders) = (
+            state.accounts().clone(),
+            Vec::from_iter(ledger.waiting_orders()),
+        );
+        for order in &orders {
+            outcome
+                .apply(order, ledger.domain)
+                .map_err(|_| MissingData)?;
+        }
+        Ok(Self {
+            state,
+            orders,
+            outcome,
+        })
+    }
+
+    /// Returns the operations of the pending transfers.
+    pub fn transfers(&self) -> impl Iterator<Item = Operation> {
+        self.orders.iter().filter_map(|order| match order {
+            Order::Signed(transfer) => Some(transfer.operation),
+            Order::Queued(..) => None,
+        })
+    }
+}
+
+impl<E: Engine> Store<E> {
+    /// Opens the data of the rollup `ledger`.
+    pub fn new(engine: E, ledger: &Ledger) -> Self {
+        Self {
+            engine,
+            domain: ledger.domain,
+        }
+    }
+
+    /// Stores a transfer for a later batch. It replaces a transfer with the same sender and nonce.
+    ///
+    /// # Errors
+    ///
+    /// If the engine fails. The transfer may be stored nevertheless.
+    pub fn add(&self, transfer: &Transfer) -> storage::Result<()> {
+        let (key, value) = self.entry("signed", transfer);
+        let mut batch = Batch::new();
+        batch.put(
+            [&key[..], &value[..AMOUNT_AND_RECEIVER]].concat(),
+            value.clone(),
+        );
+        self.engine
+            .write(batch.put(self.entry("pending", transfer).0, value))
+    }
+
+    /// Returns all transfers that were ever stored. They are not verified.
+    ///
+    /// # Errors
+    ///
+    /// If the engine fails.
+    pub fn transfers(&self) -> storage::Result<Vec<Transfer>> {
+        let entries = self.scan("signed", usize::MAX, read_transfer)?;
+        Ok(entries
+            .into_iter()
+            .filter_map(|(_, transfer)| transfer)
+            .collect())
+    }
+
+    /// Returns whether the store contains a transfer. This is much faster than [`Self::plan`].
+    ///
+    /// # Errors
+    ///
+    /// If the engine fails.
+    pub fn has_transfers(&self) -> storage::Result<bool> {
+        let range = KeyRange::prefix(&self.prefix("pending"));
+        Ok(self
+            .engine
+            .scan_keys(&range, Direction::Forward)
+            .next()
+            .transpose()?
+            .is_some())
+    }
+
+    /// Returns the operator's work. Brings the stored accounts up to date, and removes the transfers that are done or cannot be applied.
+    ///
+    /// # Errors
+    ///
+    /// [`OperatorError`].
+    pub fn plan(&self, ledger: &Ledger) -> Result<Plan, OperatorError> {
+        let Plan {
+            state,
+            mut orders,
+            mut outcome,
+        } = Plan::of_queue(self.state(ledger)?, ledger)?;
+        let mut pending = self.scan("pending", MAX_PENDING, read_transfer)?;
+        // The senders take turns, so that one of them cannot fill every batch.
+        let turn = |transfer: Transfer| {
+            transfer
+                .nonce
+                .checked_sub(outcome.get(transfer.operation.from).ok()?.nonce)
+        };
+        pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
+        // A transfer may need the ether of one that comes later in the list, so repeat until none can be applied.
+        loop {
+            let before = orders.len();
+            pending.retain_mut(|(_, transfer)| {
+                let Some(order) = transfer.map(Order::Signed) else {
+                    return true;
+                };
+                match outcome.apply(&order, self.domain) {
+                    Ok(_) => {
+                        orders.push(order);
+                        return false;
+                    }
+                    // A wrong signature stays wrong, and checking it takes long.
+                    Err(OperationError::Signature) => *transfer = None,
+                    Err(_) => {}
+                }
+                true
+            });
+            if orders.len() == before {
+                break;
+            }
+        }
+        self.write(pending.into_iter().map(|(key, _)| (key, None)).collect())?;
+        Ok(Plan {
+            state,
+            orders,
+            outcome,
+        })
+    }
+
+    /// Returns the state at the contract's root: from the store, or else from the chain.
+    fn state(&self, ledger: &Ledger) -> Result<State, OperatorError> {
+        let stored = self.scan("account", TREE.capacity() as usize, |_, value| {
+            read_account(value)
+        })?;
+        let accounts = stored.iter().map_while(|(_, account)| *account);
+        let state = State::new(Accounts(accounts.collect()));
+        if state.tree().root() == ledger.root {
+            return Ok(state);
+        }
+        let state = ledger.state()?;
+        let mut changes = Vec::new();
+        for (number, account) in (0..=u16::MAX).zip(&state.accounts().0) {
+            let key = [&self.prefix("account")[..], &number.to_be_bytes()].concat();
+            if stored.get(usize::from(number)) != Some(&(key.clone(), Some(*account))) {
+                changes.push((key, Some(account_bytes(account))));
+            }
+        }
+        self.write(changes)?;
+        Ok(state)
+    }
+
+    /// Returns the key and the value of a transfer.
+    fn entry(&self, kind: &str, transfer: &Transfer) -> (Vec<u8>, Vec<u8>) {
+        let Transfer {
+            operation,
+            nonce,
+            signature,
+        } = transfer;
+        let key = [
+            &self.prefix(kind)[..],
+            &operation.from.to_be_bytes(),
+            &nonce.to_be_bytes(),
+        ];
+        let signature = [signature.r[0], signature.r[1], signature.s].map(number_bytes);
+        let value = [
+            &operation.amount.to_be_bytes()[..],
+            &operation.to.to_be_bytes(),
+            signature.as_flattened(),
+        ];
+        (key.concat(), value.concat())
+    }
+
+    fn prefix(&self, kind: &str) -> Vec<u8> {
+        format!("rollup/{}/{kind}/", self.domain).into_bytes()
+    }
+
+    /// Returns the first `limit` keys of a kind with their content. `read` gets the key without its prefix, and the value.
+    fn scan<T>(
+        &self,
+        kind: &str,
+        limit: usize,
+        read: fn(&[u8], &[u8]) -> T,
+    ) -> storage::Result<Vec<(Vec<u8>, T)>> {
+        let prefix = self.prefix(kind);
+        let entries = self
+            .engine
+            .scan(&KeyRange::prefix(&prefix), Direction::Forward);
+        let entries = entries.take(limit).map(|entry| {
+            let (key, value) = entry?;
+            Ok((
+                key.to_vec(),
+                read(key.get(prefix.len()..).unwrap_or_default(), &value),
+            ))
+        });
+        entries.collect()
+    }
+
+    /// Sets keys, and deletes those without a value.
+    fn write(&self, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) -> storage::Result<()> {
+        let mut transaction = Transaction::new(&self.engine);
+        for (count, (key, value)) in (1..).zip(changes) {
+            match value {
+                Some(value) => transaction.put(key, value),
+                None => transaction.delete(key),
+            }
+            if count % PIECE == 0 {
+                std::mem::replace(&mut transaction, Transaction::new(&self.engine)).commit()?;
+            }
+        }
+        transaction.commit()
+    }
+}
+
+fn account_bytes(account: &Account) -> Vec<u8> {
+    let key = account.key.map(number_bytes);
+    [
+        key.as_flattened(),
+        &account.balance.to_be_bytes(),
+        &account.nonce.to_be_bytes(),
+    ]
+    .concat()
+}
+
+fn read_account(mut bytes: &[u8]) -> Option<Account> {
+    Some(Account {
+        key: [take_number(&mut bytes)?, take_number(&mut bytes)?],
+        balance: u128::from_be_bytes(take(&mut bytes)?),
+        nonce: u64::from_be_bytes(take(&mut bytes)?),
+    })
+}
+
+fn read_transfer(mut key: &[u8], mut value: &[u8]) -> Option<Transfer> {
+    let operation = Operation {
+        amount: u128::from_be_bytes(take(&mut value)?),
+        from: u16::from_be_bytes(take(&mut key)?),
+        to: u16::from_be_bytes(take(&mut value)?),
+        ..Operation::default()
+    };
+    let r = [take_number(&mut value)?, take_number(&mut value)?];
+    Some(Transfer {
+        operation,
+        nonce: u64::from_be_bytes(take(&mut key)?),
+        signature: Signature {
+            r,
+            s: take_number(&mut value)?,
+        },
+    })
+}
+
+/// Removes the first `N` bytes, and returns them.
+fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+    bytes.split_off(..N)?.try_into().ok()
+}
+
+fn take_number(bytes: &mut &[u8]) -> Option<Fr> {
+    read_number(&take::<32>(bytes)?)
+}

@@ -1,0 +1,415 @@
+//! Tests of the contract in the local EVM.
+//!
+//! A real proof takes seconds, so these tests use a circuit that only binds its payload, and proves any words. The contract must refuse
+//! the attacks although their proofs are valid. `zk-prove rollup demo` runs the real circuit with the contract.
+
+use std::sync::LazyLock;
+
+use alloy_primitives::{Address, U256};
+use ark_bn254::Fr;
+use ark_std::rand::{CryptoRng, RngCore};
+use gadgets::circuit::{CircuitBuilder, SynthesisError};
+use proof::circuit::R1csCircuit;
+use proof::payload::{self, Payload};
+use proof::statement::{InputError, PublicInput, Statement};
+use rollup::ledger::{Ledger, escape_call};
+use rollup::operation::{Operation, Order};
+use rollup::statement::Steps;
+use smart_contracts::abi::Rollup::{self, Request};
+use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::contracts::ROLLUP;
+use smart_contracts::words::{number, word};
+use statement_suite::contract::{
+    ALICE as OPERATOR, ContractFixture, assert_gas, create, is_rejected,
+};
+
+use crate::statement::wallet;
+
+const SIZE: usize = 16;
+const DELAY: u64 = 1_000;
+pub(crate) const ETHER: u128 = 10_u128.pow(18);
+
+static FIXTURE: LazyLock<ContractFixture<AnyWords>> = LazyLock::new(ContractFixture::create);
+
+struct AnyWords;
+
+impl Statement for AnyWords {
+    const NAME: &'static str = "any-words";
+    const PUBLIC_INPUTS: &'static [PublicInput] = payload::PUBLIC_INPUTS;
+    type Public = Payload;
+    type Private = Vec<U256>;
+
+    fn public_inputs(public: &Payload) -> Vec<Fr> {
+        public.to_vec()
+    }
+
+    fn check(_: &Payload, _: &Vec<U256>) -> Result<(), InputError> {
+        Ok(())
+    }
+
+    fn example<R: RngCore + CryptoRng>(_: &mut R) -> (Payload, Vec<U256>) {
+        (
+            Payload::of(&[Fr::from(0); 3 + 3 * SIZE]),
+            vec![U256::ZERO; 3 + 3 * SIZE],
+        )
+    }
+}
+
+impl R1csCircuit for AnyWords {
+    fn synthesize(circuit: &CircuitBuilder, words: &Vec<U256>) -> Result<(), SynthesisError> {
+        let words: Result<Vec<_>, _> = words
+            .iter()
+            .map(|word| circuit.private_input(number(*word)))
+            .collect();
+        gadgets::payload::enforce(circuit, &words?)
+    }
+}
+
+/// A rollup in which the users 1 and 2 have deposited 5 ether each. No batch contains the deposits yet.
+#[derive(Clone)]
+pub(crate) struct Scene {
+    chain: Chain,
+    contract: Address,
+}
+
+impl Scene {
+    pub(crate) fn new() -> Self {
+        let mut chain = FIXTURE.chain();
+        let contract = create(
+            &mut chain,
+            ROLLUP,
+            &(
+                FIXTURE.verifier(),
+                OPERATOR,
+                U256::from(SIZE),
+                U256::from(DELAY),
+            ),
+        );
+        let mut scene = Self { chain, contract };
+        for user in [1, 2] {
+            scene.open(user).unwrap();
+        }
+        scene
+    }
+
+    /// Returns the scene after a batch with both deposits.
+    pub(crate) fn funded() -> Self {
+        let mut scene = Self::new();
+        scene.run(&[]).unwrap();
+        scene
+    }
+
+    pub(crate) fn ledger(&self) -> Ledger {
+        Ledger::read(&self.chain, self.contract).unwrap()
+    }
+
+    /// Sends a call with `wei` from the owner of an account, and returns the gas.
+    pub(crate) fn pay<C: alloy_sol_types::SolCall>(
+        &mut self,
+        user: u16,
+        wei: u128,
+        call: &C,
+    ) -> Result<u64, CallError> {
+        self.chain.fund(wallet(user).owner(), U256::from(wei));
+        Ok(self
+            .chain
+            .call(wallet(user).owner(), self.contract, U256::from(wei), call)?
+            .gas)
+    }
+
+    fn send(&mut self, user: u16, call: &impl alloy_sol_types::SolCall) -> Result<u64, CallError> {
+        self.pay(user, 0, call)
+    }
+
+    fn open(&mut self, user: u16) -> Result<u64, CallError> {
+        self.pay(
+            user,
+            5 * ETHER,
+            &Rollup::openCall {
+                key: wallet(user).public_key().map(word),
+            },
+        )
+    }
+
+    fn opening(&self, user: u16) -> Request {
+        self.ledger()
+            .openings()
+            .nth(usize::from(user) - 1)
+            .unwrap()
+            .1
+            .clone()
+    }
+
+    pub(crate) fn request_exit(&mut self, user: u16) -> Result<u64, CallError> {
+        self.send(
+            user,
+            &Rollup::requestExitCall {
+                opening: self.opening(user),
+            },
+        )
+    }
+
+    fn freeze(&mut self) -> Result<u64, CallError> {
+        self.send(
+            2,
+            &Rollup::freezeCall {
+                oldest: self.ledger().waiting()[0].clone(),
+            },
+        )
+    }
+
+    fn ether_of(&self, user: u16) -> u128 {
+        self.chain.balance(wallet(user).owner()).to::<u128>() / ETHER
+    }
+
+    fn transfer(&self, from: u16, to: u16, amount: u128, nonce: u64) -> Order {
+        Order::Signed(wallet(from).sign([from, to], amount, nonce, self.ledger().domain))
+    }
+
+    /// Returns the batch with all waiting requests, followed by `orders`.
+    fn batch(&self, orders: &[Order]) -> Steps {
+        let ledger = self.ledger();
+        let all: Vec<Order> = ledger
+            .waiting_orders()
+            .chain(orders.iter().copied())
+            .collect();
+        Steps::new(&mut ledger.state().unwrap(), &all, SIZE, ledger.domain).unwrap()
+    }
+
+    fn prove(&self, batch: &Steps) -> Rollup::submitCall {
+        let words = batch.words().into_iter().map(word).collect();
+        self.ledger()
+            .submit_call(batch, FIXTURE.prove(&batch.public(), &words))
+    }
+
+    fn submit(&mut self, call: &Rollup::submitCall) -> Result<u64, CallError> {
+        Ok(self
+            .chain
+            .call(OPERATOR, self.contract, U256::ZERO, call)?
+            .gas)
+    }
+
+    pub(crate) fn run(&mut self, orders: &[Order]) -> Result<u64, CallError> {
+        self.submit(&self.prove(&self.batch(orders)))
+    }
+}
+
+#[test]
+fn ether_comes_in_moves_and_leaves() {
+    let mut scene = Scene::funded();
+    assert_gas(scene.open(3).unwrap(), 56_300);
+    scene
+        .run(&[
+            scene.transfer(1, 3, 2 * ETHER, 0),
+            scene.transfer(1, 0, ETHER, 1),
+        ])
+        .unwrap();
+    scene.request_exit(3).unwrap();
+    assert_reverts(scene.request_exit(3), &Rollup::ExitWaiting);
+    scene.run(&[]).unwrap();
+    assert_reverts(
+        scene.send(
+            2,
+            &Rollup::withdrawCall {
+                opening: scene.opening(3),
+            },
+        ),
+        &Rollup::NotOwner,
+    );
+    for user in [1, 2, 3, 3] {
+        scene
+            .send(
+                user,
+                &Rollup::withdrawCall {
+                    opening: scene.opening(user),
+                },
+            )
+            .unwrap();
+    }
+    assert_eq!([1, 2, 3].map(|user| scene.ether_of(user)), [1, 0, 7]);
+    scene.request_exit(3).unwrap();
+}
+
+#[test]
+fn full_batch_of_transfers_costs_the_documented_gas() {
+    let mut scene = Scene::funded();
+    let transfers: Vec<Order> = (0..16)
+        .map(|nonce| scene.transfer(1, 2, ETHER / 7, nonce))
+        .collect();
+    assert_gas(scene.run(&transfers).unwrap(), 258_900);
+}
+
+#[test]
+fn batch_is_accepted_once_and_only_as_it_was_proved() {
+    let mut scene = Scene::funded();
+    let honest = scene.prove(&scene.batch(&[scene.transfer(1, 2, 5, 0)]));
+    let changes: [fn(&mut Rollup::submitCall); 3] = [
+        |call| call.newRoot += U256::ONE,
+        |call| call.operations[0] += U256::ONE,
+        |call| call.operations.swap(0, 15),
+    ];
+    for change in changes {
+        let mut changed = honest.clone();
+        change(&mut changed);
+        assert!(is_rejected(scene.submit(&changed)));
+    }
+    assert_reverts(scene.send(1, &honest), &Rollup::NotOperator);
+    scene.submit(&honest).unwrap();
+    assert!(is_rejected(scene.submit(&honest)));
+}
+
+#[test]
+fn operator_cannot_invent_a_queued_operation() {
+    let mut scene = Scene::funded();
+    for operation in [
+        Operation {
+            amount: 1,
+            to: 1,
+            ..Operation::EMPTY
+        },
+        Operation {
+            amount: 1,
+            to: 1,
+            ..Operation::default()
+        },
+        Operation {
+            amount: 1,
+            from: 1,
+            to: 2,
+            ..Operation::EMPTY
+        },
+        Operation {
+            to: 3,
+            opens: true,
+            ..Operation::EMPTY
+        },
+    ] {
+        let mut batch = scene.batch(&[]);
+        batch.steps[0].operation = operation;
+        assert_reverts(
+            scene.submit(&scene.prove(&batch)),
+            &Rollup::InvalidOperation,
+        );
+    }
+}
+
+#[test]
+fn operator_cannot_change_or_reorder_requests() {
+    let mut scene = Scene::new();
+    let (batch, honest) = (scene.batch(&[]), scene.prove(&scene.batch(&[])));
+    let mut changed = batch.clone();
+    changed.steps[0].operation.amount += 1;
+    assert_reverts(
+        scene.submit(&scene.prove(&changed)),
+        &Rollup::InvalidOperation,
+    );
+    let mut changed = batch;
+    changed.steps[0].receiver.key = wallet(9).public_key();
+    let mut with_own_key = scene.prove(&changed);
+    assert!(is_rejected(scene.submit(&with_own_key)));
+    with_own_key.waiting[0].key = wallet(9).public_key().map(word);
+    assert_reverts(scene.submit(&with_own_key), &Rollup::UnknownRequest);
+    let mut swapped = honest;
+    swapped.waiting.swap(0, 1);
+    swapped.operations.swap(0, 1);
+    assert_reverts(scene.submit(&swapped), &Rollup::RequestsOutOfOrder);
+}
+
+#[test]
+fn requests_that_cannot_be_proved_are_not_queued() {
+    let mut scene = Scene::new();
+    assert_reverts(
+        scene.pay(
+            3,
+            ETHER,
+            &Rollup::openCall {
+                key: [U256::MAX, U256::ONE],
+            },
+        ),
+        &Rollup::InvalidKey,
+    );
+    for account in [0, 3] {
+        assert_reverts(
+            scene.pay(1, ETHER, &Rollup::depositCall { account }),
+            &Rollup::UnknownAccount,
+        );
+    }
+    for wei in [ETHER / 100 - 1, u128::MAX] {
+        assert_reverts(
+            scene.pay(1, wei, &Rollup::depositCall { account: 1 }),
+            &Rollup::InvalidAmount,
+        );
+    }
+    // A deposit to an account does not make its sender the owner.
+    scene
+        .pay(2, ETHER, &Rollup::depositCall { account: 1 })
+        .unwrap();
+    let opening = scene.ledger().waiting()[2].clone();
+    assert_reverts(
+        scene.send(2, &Rollup::requestExitCall { opening }),
+        &Rollup::NotOwner,
+    );
+}
+
+#[test]
+fn rollup_freezes_only_for_an_overdue_request() {
+    let mut scene = Scene::funded();
+    scene.chain.skip_time(100 * DELAY);
+    assert_reverts(
+        scene.send(
+            1,
+            &Rollup::freezeCall {
+                oldest: scene.opening(1),
+            },
+        ),
+        &Rollup::NotOverdue,
+    );
+    scene.request_exit(1).unwrap();
+    scene.chain.skip_time(DELAY - 1);
+    assert_reverts(scene.freeze(), &Rollup::NotOverdue);
+    let escape = escape_call(&scene.ledger().state().unwrap(), &scene.opening(1)).unwrap();
+    assert_reverts(scene.send(1, &escape), &Rollup::NotFrozen);
+    scene.chain.skip_time(1);
+    scene.freeze().unwrap();
+    assert_reverts(scene.run(&[]), &Rollup::IsFrozen);
+    assert_reverts(scene.open(3), &Rollup::IsFrozen);
+}
+
+#[test]
+fn frozen_rollup_pays_each_wei_once() {
+    let mut scene = Scene::funded();
+    scene
+        .run(&[
+            scene.transfer(1, 2, 2 * ETHER, 0),
+            scene.transfer(1, 0, ETHER, 1),
+        ])
+        .unwrap();
+    scene.open(3).unwrap();
+    scene.chain.skip_time(DELAY);
+    scene.freeze().unwrap();
+    let [first, second] = [1, 2]
+        .map(|user| escape_call(&scene.ledger().state().unwrap(), &scene.opening(user)).unwrap());
+    let [processed, waiting] = [2, 3].map(|user| Rollup::refundCall {
+        request: scene.opening(user),
+    });
+    assert_reverts(scene.send(2, &first), &Rollup::NotOwner);
+    assert_reverts(
+        scene.send(
+            1,
+            &Rollup::escapeCall {
+                balance: 5 * ETHER,
+                ..first.clone()
+            },
+        ),
+        &Rollup::WrongPath,
+    );
+    assert_reverts(scene.send(2, &processed), &Rollup::UnknownRequest);
+    assert_reverts(scene.send(2, &waiting), &Rollup::NotOwner);
+    scene.send(1, &first).unwrap();
+    assert_gas(scene.send(2, &second).unwrap(), 286_400);
+    scene.send(3, &waiting).unwrap();
+    assert_reverts(scene.send(1, &first), &Rollup::UnknownRequest);
+    assert_reverts(scene.send(3, &waiting), &Rollup::UnknownRequest);
+    assert_eq!([1, 2, 3].map(|user| scene.ether_of(user)), [3, 7, 5]);
+    assert_eq!(scene.chain.balance(scene.contract), U256::ZERO);
+}

@@ -1,0 +1,153 @@
+//! Tests of the operator's store, which may be lost or changed.
+
+use rollup::history::{self, HistoryError};
+use rollup::operation::{Order, Transfer};
+use rollup::operator::{Plan, Store};
+use smart_contracts::abi::Rollup::depositCall;
+use storage::kvs::{LogEngine, Options};
+use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
+
+use crate::contract::{ETHER, Scene};
+use crate::statement::wallet;
+
+fn sign(scene: &Scene, from: u16, ether: u128, nonce: u64) -> Transfer {
+    wallet(from).sign(
+        [from, 3 - from],
+        ether * ETHER,
+        nonce,
+        scene.ledger().domain,
+    )
+}
+
+/// Returns sender and ether of each planned transfer.
+fn planned(plan: &Plan) -> Vec<(u16, u128)> {
+    plan.transfers()
+        .map(|transfer| (transfer.from, transfer.amount / ETHER))
+        .collect()
+}
+
+#[test]
+fn senders_take_turns_and_wait_for_the_ether_they_need() {
+    let scene = Scene::funded();
+    let store = Store::new(MemoryEngine::new(), &scene.ledger());
+    for (from, ether, nonce) in [
+        (1, 1, 0),
+        (1, 2, 1),
+        (1, 7, 2),
+        (2, 3, 0),
+        (2, 1, 1),
+        (2, 1, 2),
+    ] {
+        store.add(&sign(&scene, from, ether, nonce)).unwrap();
+    }
+    assert_eq!(
+        planned(&store.plan(&scene.ledger()).unwrap()),
+        [(1, 1), (2, 3), (1, 2), (2, 1), (2, 1), (1, 7)]
+    );
+}
+
+#[test]
+fn transfer_stays_in_the_store_until_a_batch_contains_it() {
+    let mut scene = Scene::funded();
+    let (store, transfer) = (
+        Store::new(MemoryEngine::new(), &scene.ledger()),
+        sign(&scene, 1, 2, 0),
+    );
+    store.add(&transfer).unwrap();
+    for _ in 0..2 {
+        assert_eq!(
+            store.plan(&scene.ledger()).unwrap().orders,
+            [Order::Signed(transfer)]
+        );
+    }
+    scene.run(&[Order::Signed(transfer)]).unwrap();
+    assert_eq!(store.plan(&scene.ledger()).unwrap().orders, []);
+    assert!(!store.has_transfers().unwrap());
+}
+
+#[test]
+fn forced_exit_cancels_signed_transfers_for_good() {
+    let mut scene = Scene::funded();
+    let store = Store::new(MemoryEngine::new(), &scene.ledger());
+    scene.request_exit(1).unwrap();
+    scene
+        .pay(1, 5 * ETHER, &depositCall { account: 1 })
+        .unwrap();
+    scene.run(&[]).unwrap();
+    for nonce in 0..3 {
+        store.add(&sign(&scene, 1, 1, nonce)).unwrap();
+    }
+    assert_eq!(store.plan(&scene.ledger()).unwrap().orders, []);
+}
+
+#[test]
+fn changed_store_causes_no_wrong_state_and_no_transfer() {
+    let (scene, directory) = (Scene::funded(), tempfile::tempdir().unwrap());
+    let (ledger, open) = (scene.ledger(), || {
+        LogEngine::open(directory.path(), Options::default()).unwrap()
+    });
+    Store::new(open(), &ledger)
+        .add(&sign(&scene, 1, 2, 0))
+        .unwrap();
+    Store::new(open(), &ledger).plan(&ledger).unwrap();
+    let engine = open();
+    let entries: Vec<_> = engine
+        .scan(&KeyRange::all(), Direction::Forward)
+        .map(Result::unwrap)
+        .collect();
+    assert_eq!(
+        entries.len(),
+        5,
+        "three accounts, and a transfer with its copy"
+    );
+    for (key, value) in entries {
+        let mut changed = value.to_vec();
+        changed[10] ^= 1;
+        engine.put(&key, &changed).unwrap();
+    }
+    let plan = Store::new(engine, &ledger).plan(&ledger).unwrap();
+    assert_eq!(
+        (plan.state.tree().root(), plan.orders),
+        (ledger.root, Vec::new())
+    );
+}
+
+#[test]
+fn steps_of_the_history_lead_to_the_chains_statement() {
+    let mut scene = Scene::funded();
+    let (store, transfer) = (
+        Store::new(MemoryEngine::new(), &scene.ledger()),
+        sign(&scene, 1, 2, 0),
+    );
+    store.add(&transfer).unwrap();
+    // While the operator proves the transfer, its sender asks for an exit. A new plan then drops the transfer.
+    let mut meanwhile = scene.clone();
+    meanwhile.request_exit(1).unwrap();
+    assert_eq!(
+        store.plan(&meanwhile.ledger()).unwrap().transfers().count(),
+        0
+    );
+    scene.run(&[Order::Signed(transfer)]).unwrap();
+    scene.request_exit(1).unwrap();
+    scene.run(&[]).unwrap();
+    let ledger = scene.ledger();
+    store.plan(&ledger).unwrap();
+
+    let (circuit, statement) = (history::constraints().unwrap(), history::statement(&ledger));
+    let mut state = statement.first;
+    for wires in history::witnesses(&ledger, store.transfers().unwrap()).map(Result::unwrap) {
+        assert_eq!(
+            (circuit.first_unsatisfied(&wires), &wires[1..4]),
+            (None, &state[..])
+        );
+        for after in 4..7 {
+            let mut changed = wires.clone();
+            changed[after] += wires[0];
+            assert!(circuit.first_unsatisfied(&changed).is_some());
+        }
+        state = wires[4..7].to_vec();
+    }
+    assert_eq!((statement.steps, state), (4, statement.last));
+    let unsigned = history::witnesses(&ledger, Vec::new()).find_map(Result::err);
+    assert_eq!(unsigned, Some(HistoryError::Unsigned(3)));
+}

@@ -1,0 +1,294 @@
+//! The statement that a voter proves, and its circuit.
+//!
+//! ```text
+//! payload  root, nullifier, scope, Y, radix, mask, two ciphertexts
+//! private  secret, position, path, e_0 ... e_7, r_0, r_1
+//!
+//! root      = the root that path leads to from P1(secret) at position, arity 4, depth 10
+//! nullifier = P2(secret, scope)
+//! each e_i is 0 or 1, and at most bit i of mask; at most one e_i is 1
+//! m_k          = e_k + radix e_(k+2) + radix^2 e_(k+4) + radix^3 e_(k+6)
+//! ciphertext k = (r_k G, r_k Y + m_k G)
+//! ```
+//!
+//! The radix is larger than the number of voters, so each digit of the sum of all `m_k` counts the votes for one option. A ballot for the
+//! last option has no `e_i` set.
+//!
+//! | value | chosen by | attack | prevented by |
+//! |---|---|---|---|
+//! | root | the organiser | voters are added later | the contract never changes it |
+//! | nullifier | secret and scope | a member votes twice | the contract accepts it once |
+//! | scope | the contract | a ballot of another vote | it is a hash of chain, contract, question and options |
+//! | Y | the trustees | a key that one trustee can use alone | the contract computes it from all trustees' points |
+//! | radix, mask | the contract | votes for an option that does not exist make the total too large to decrypt | the mask has a bit for each option but the last |
+//! | ciphertexts | the voter | a ballot that counts twice; a copy of another ballot | the proof needs one choice and the randomness |
+
+use ark_bn254::Fr;
+use ark_ff::{AdditiveGroup, BigInteger, Field, PrimeField, UniformRand};
+use ark_std::rand::{CryptoRng, Rng, RngCore};
+use gadgets::babyjubjub::elgamal::{MESSAGE_BITS, encrypt, encrypt_variables};
+use gadgets::babyjubjub::{
+    G, Multiples, Point, PointVariable, SCALAR_BITS, Scalar, coordinates, from_scalar,
+    subgroup_point, to_scalar,
+};
+use gadgets::circuit::{CircuitBuilder, SynthesisError, Variable};
+use gadgets::identity::Identity;
+use gadgets::merkle::{Path, PathVariables, Quaternary, Tree, path_root};
+use gadgets::nullifier::{scoped, scoped_variables};
+use gadgets::poseidon::{hash, hash_variables};
+use gadgets::range::bits;
+use proof::circuit::R1csCircuit;
+use proof::payload::{self, Payload};
+use proof::statement::{InputError, PublicInput, Statement};
+use serde::{Deserialize, Serialize};
+use zeroize::{Zeroize, ZeroizeOnDrop};
+
+/// Shape of the tree of voters: 2^20 leaves.
+pub const TREE: Quaternary = Quaternary::new(10);
+/// Number of options that have a digit. A vote can have one option more.
+const DIGITS: usize = 8;
+
+/// Returns the largest number of voters of a vote with this number of options, or `None` if there are not 2 to 9 options.
+#[must_use]
+pub fn max_voters(options: usize) -> Option<u64> {
+    let radix = (2..=DIGITS + 1)
+        .contains(&options)
+        .then(|| 1 << (MESSAGE_BITS / (options / 2)));
+    radix.map(|radix: u64| TREE.capacity().min(radix - 1))
+}
+
+/// The statement: a voter has encrypted one of the options.
+#[derive(Debug, Clone, Copy)]
+pub struct Ballot;
+
+/// The values that are the same in all ballots of a vote.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, Zeroize)]
+#[serde(deny_unknown_fields)]
+pub struct Rules {
+    /// Root of the tree of voters.
+    #[serde(with = "proof::field_text")]
+    pub root: Fr,
+    /// The number that stands for this vote.
+    #[serde(with = "proof::field_text")]
+    pub scope: Fr,
+    /// The coordinates of the trustees' public key Y.
+    #[serde(with = "proof::field_text")]
+    pub key: [Fr; 2],
+    /// The number of voters plus one.
+    pub radix: u32,
+    /// One bit for each option but the last.
+    pub mask: u8,
+}
+
+impl Rules {
+    /// Returns the payload of a ballot.
+    #[must_use]
+    pub fn words(&self, nullifier: Fr, ciphertexts: [Fr; 8]) -> Vec<Fr> {
+        let [x, y] = self.key;
+        let rules = [
+            self.root,
+            nullifier,
+            self.scope,
+            x,
+            y,
+            self.radix.into(),
+            self.mask.into(),
+        ];
+        [&rules[..], &ciphertexts].concat()
+    }
+}
+
+/// The private inputs of [`Ballot`]. Wiped when dropped.
+#[derive(Clone, Serialize, Deserialize, ZeroizeOnDrop)]
+#[serde(deny_unknown_fields)]
+pub struct Private {
+    /// The values of the vote. They are public, and part of the payload.
+    pub rules: Rules,
+    /// The voter's secret.
+    #[serde(with = "proof::field_text")]
+    pub secret: Fr,
+    /// Index of the voter's leaf in the tree.
+    pub position: u64,
+    /// The sibling nodes from the leaf up to the root.
+    #[serde(with = "proof::field_text")]
+    pub path: Vec<[Fr; 3]>,
+    /// For each option but the last: 1 if it is chosen, and 0 otherwise.
+    #[serde(with = "proof::field_text")]
+    pub chosen: [Fr; DIGITS],
+    /// The randomness of each ciphertext.
+    #[serde(with = "proof::field_text")]
+    pub randomness: [Fr; 2],
+}
+
+proof::secret_debug!(Private);
+
+impl Private {
+    /// Creates a ballot for the option with the index `choice`. An index without a bit in the mask stands for the last option.
+    pub fn new<R: RngCore + CryptoRng>(
+        rules: Rules,
+        voter: &Identity,
+        path: Path<3>,
+        choice: usize,
+        random: &mut R,
+    ) -> Self {
+        Self {
+            rules,
+            secret: voter.secret(),
+            position: path.position,
+            path: path.siblings,
+            chosen: std::array::from_fn(|i| Fr::from(i == choice && rules.mask >> i & 1 == 1)),
+            randomness: [(); 2].map(|()| from_scalar(Scalar::rand(random))),
+        }
+    }
+
+    /// Returns the number by which the contract recognises a second ballot of this voter.
+    #[must_use]
+    pub fn nullifier(&self) -> Fr {
+        scoped(self.secret, self.rules.scope)
+    }
+
+    /// Returns the coordinates of the points A and B of both ciphertexts.
+    ///
+    /// # Panics
+    ///
+    /// If the key is not on the curve.
+    #[must_use]
+    pub fn ciphertexts(&self) -> [Fr; 8] {
+        let key = Point::new_unchecked(self.rules.key[0], self.rules.key[1]);
+        let points = [0, 1].map(|k| {
+            let message = self.message(k).into_bigint().0[0];
+            encrypt(key, message, to_scalar(self.randomness[k])).map(coordinates)
+        });
+        std::array::from_fn(|index| points.as_flattened().as_flattened()[index])
+    }
+
+    /// Returns the public inputs of this ballot.
+    #[must_use]
+    pub fn public(&self) -> Payload {
+        Payload::of(&self.rules.words(self.nullifier(), self.ciphertexts()))
+    }
+
+    fn message(&self, k: usize) -> Fr {
+        let digits = self.chosen[k..].iter().step_by(2).rev();
+        digits.fold(Fr::ZERO, |sum, digit| {
+            sum * Fr::from(self.rules.radix) + digit
+        })
+    }
+
+    fn merkle_path(&self) -> Path<3> {
+        Path {
+            position: self.position,
+            siblings: self.path.clone(),
+        }
+    }
+}
+
+impl Statement for Ballot {
+    const NAME: &'static str = "vote";
+    const PUBLIC_INPUTS: &'static [PublicInput] = payload::PUBLIC_INPUTS;
+
+    type Public = Payload;
+    type Private = Private;
+
+    fn public_inputs(public: &Payload) -> Vec<Fr> {
+        public.to_vec()
+    }
+
+    fn check(public: &Payload, private: &Private) -> Result<(), InputError> {
+        let shape = TREE.check_path(private.position, &private.path);
+        shape.map_err(|error| {
+            InputError::new(format!("private.{}", error.field()), error.to_string())
+        })?;
+        let exceeds = |number: Fr, bits: usize| number.into_bigint().num_bits() as usize > bits;
+        let mut options = private.chosen.iter().enumerate();
+        let is_choice = options.all(|(i, e)| *e <= Fr::from(private.rules.mask >> i & 1))
+            && private.chosen.iter().sum::<Fr>() <= Fr::ONE;
+        let root = private.merkle_path().root(hash(&[private.secret]));
+        let (field, problem) = if root != private.rules.root {
+            ("private.path", "does not lead to the root from this secret")
+        } else if !is_choice {
+            ("private.chosen", "is not one vote for one of the options")
+        } else if (0..2).any(|k| exceeds(private.message(k), MESSAGE_BITS)) {
+            ("private.rules.radix", "is too large for this option")
+        } else if private.randomness.iter().any(|r| exceeds(*r, SCALAR_BITS)) {
+            ("private.randomness", "has more than 251 bits")
+        } else if subgroup_point(private.rules.key).is_none() {
+            ("private.rules.key", "is not a public key")
+        } else {
+            return public.check(
+                &private
+                    .rules
+                    .words(private.nullifier(), private.ciphertexts()),
+            );
+        };
+        Err(InputError::new(field, problem))
+    }
+
+    fn example<R: RngCore + CryptoRng>(random: &mut R) -> (Payload, Private) {
+        let voter = Identity::random(random);
+        let mut tree = Tree::new(TREE);
+        let leaves = [Fr::rand(random), voter.leaf(), Fr::rand(random)];
+        tree.append(&leaves).expect("there is room for 3 leaves");
+        let rules = Rules {
+            root: tree.root(),
+            scope: Fr::rand(random),
+            key: coordinates(G * Scalar::rand(random)),
+            radix: 4_096,
+            mask: u8::MAX,
+        };
+        let path = tree.path(1).expect("the leaf exists");
+        let choice = random.gen_range(0..=DIGITS);
+        let private = Private::new(rules, &voter, path, choice, random);
+        (private.public(), private)
+    }
+}
+
+impl R1csCircuit for Ballot {
+    fn synthesize(circuit: &CircuitBuilder, private: &Private) -> Result<(), SynthesisError> {
+        let allocate = |numbers: &[Fr]| -> Result<Vec<Variable>, SynthesisError> {
+            numbers.iter().map(|x| circuit.private_input(*x)).collect()
+        };
+        let scope = circuit.private_input(private.rules.scope)?;
+        let key = PointVariable::private_input(circuit, private.rules.key)?;
+        let radix = circuit.private_input(private.rules.radix.into())?;
+        let mask = circuit.private_input(private.rules.mask.into())?;
+        let secret = circuit.private_input(private.secret)?;
+        let path =
+            PathVariables::allocate(circuit, &private.merkle_path(), hash(&[private.secret]))?;
+        let (chosen, randomness) = (allocate(&private.chosen)?, allocate(&private.randomness)?);
+
+        let leaf = hash_variables(circuit, std::slice::from_ref(&secret))?;
+        let root = path_root(circuit, &leaf, &path)?;
+        let nullifier = scoped_variables(circuit, &secret, &scope)?;
+        enforce_one_choice(circuit, &chosen, &mask)?;
+
+        let multiples = Multiples::new(circuit, &key, SCALAR_BITS)?;
+        let mut words = vec![root, nullifier, scope, key.x, key.y, radix.clone(), mask];
+        for (k, randomness) in randomness.iter().enumerate() {
+            let mut message = Variable::constant(Fr::ZERO);
+            for digit in chosen[k..].iter().step_by(2).rev() {
+                message = circuit.product(&message, &radix)?.plus(digit);
+            }
+            let message = bits(circuit, &message, MESSAGE_BITS)?;
+            let randomness = bits(circuit, randomness, SCALAR_BITS)?;
+            let points = encrypt_variables(circuit, &multiples, &message, &randomness)?;
+            words.extend(points.into_iter().flat_map(PointVariable::coordinates));
+        }
+        gadgets::payload::enforce(circuit, &words)
+    }
+}
+
+/// Constrains `chosen` to be bits, of which at most one is set, and only one that is also set in `mask`.
+fn enforce_one_choice(
+    circuit: &CircuitBuilder,
+    chosen: &[Variable],
+    mask: &Variable,
+) -> Result<(), SynthesisError> {
+    let mut sum = Variable::constant(Fr::ZERO);
+    for (is_chosen, exists) in chosen.iter().zip(bits(circuit, mask, DIGITS)?) {
+        circuit.enforce_boolean(is_chosen)?;
+        circuit.enforce_product(is_chosen, &exists, is_chosen)?;
+        sum = sum.plus(is_chosen);
+    }
+    circuit.enforce_boolean(&sum)
+}

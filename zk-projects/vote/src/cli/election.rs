@@ -1,0 +1,319 @@
+//! One vote on the devnet. The chain has all its data, except for the tree of voters, which is in a file.
+
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::{SolCall, SolValue};
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use devnet::{Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
+use gadgets::identity::Identity;
+use gadgets::merkle::Tree;
+use proof::circuit::R1csCircuit;
+use proof::payload::Payload;
+use proof::verify::Verifier;
+use smart_contracts::abi::Vote;
+use smart_contracts::chain::Chain;
+use smart_contracts::contracts::VOTE;
+use smart_contracts::words::{proof_argument, word};
+
+use crate::ballot::{self, TREE};
+use crate::contract::{Published, account_of, cast_call, join_call, share_call};
+use crate::decryption::{self, Step};
+use crate::trustee::TrusteeKey;
+use crate::{Ballot, Decryption};
+
+/// The folder with the trees of voters. Each file is named after its root.
+const FOLDER: &str = "vote-voters";
+
+/// The organiser's choices.
+pub(super) struct Plan {
+    pub(super) question: String,
+    pub(super) options: Vec<String>,
+    pub(super) leaves: Vec<Fr>,
+    /// The trustees' encryption keys.
+    pub(super) trustees: Vec<[Fr; 2]>,
+    pub(super) threshold: u8,
+    /// In seconds.
+    pub(super) duration: u32,
+}
+
+pub(super) struct Election<'d> {
+    devnet: &'d mut Devnet,
+    address: Address,
+    pub(super) published: Published,
+    ballot_prover: Option<LoadedProver<Ballot>>,
+    trustee_prover: Option<LoadedProver<Decryption>>,
+}
+
+/// Returns the contract and the state of the vote `name`.
+pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> {
+    let address = chain.named(&contract_name(name));
+    let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
+    found.ok_or_else(|| {
+        Error::new(format_args!(
+            "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote open`"
+        ))
+    })
+}
+
+/// Returns the tree of voters.
+pub(super) fn tree_of(leaves: &[Fr]) -> Result<Tree<3>> {
+    let mut tree = Tree::new(TREE);
+    tree.append(leaves)?;
+    Ok(tree)
+}
+
+fn contract_name(name: &str) -> String {
+    format!("vote/{name}")
+}
+
+/// Returns the prover in `slot`. Loads it first if the slot is empty.
+fn prover<'s, S: R1csCircuit>(
+    devnet: &mut Devnet,
+    slot: &'s mut Option<LoadedProver<S>>,
+) -> Result<&'s LoadedProver<S>> {
+    let loaded = slot.take().map_or_else(|| devnet.load_prover(), Ok)?;
+    devnet.verifier(&loaded)?;
+    Ok(slot.insert(loaded))
+}
+
+impl<'d> Election<'d> {
+    pub(super) fn find(devnet: &'d mut Devnet, name: &str) -> Result<Self> {
+        let (address, published) = locate(devnet.chain(), name)?;
+        Ok(Self {
+            devnet,
+            address,
+            published,
+            ballot_prover: None,
+            trustee_prover: None,
+        })
+    }
+
+    /// Stores the tree of voters, and deploys the contract. If the same vote exists, only stores the tree again.
+    pub(super) fn open(devnet: &'d mut Devnet, name: &str, plan: &Plan) -> Result<Self> {
+        let (tree, keys) = (tree_of(&plan.leaves)?, &plan.trustees);
+        let setup = Vote::Setup {
+            question: plan.question.clone(),
+            options: plan.options.clone(),
+            root: word(tree.root()),
+            voters: tree.leaves().try_into()?,
+            duration: plan.duration,
+            threshold: plan.threshold,
+            trustees: keys.iter().copied().map(account_of).collect(),
+            encryptionKeys: keys.iter().map(|key| key.map(word)).collect(),
+        };
+        devnet.write_file(FOLDER, &tree.root().to_string(), &tree.to_bytes())?;
+        let (ballots, trustees) = (devnet.load_prover()?, devnet.load_prover()?);
+        if devnet.chain().named(&contract_name(name)).is_none() {
+            let arguments = (
+                devnet.verifier(&ballots)?,
+                devnet.verifier(&trustees)?,
+                setup.clone(),
+            );
+            devnet.deploy(
+                &contract_name(name),
+                &VOTE.creation_code(),
+                &arguments.abi_encode_params(),
+            )?;
+        }
+        let election = Self {
+            ballot_prover: Some(ballots),
+            trustee_prover: Some(trustees),
+            ..Self::find(devnet, name)?
+        };
+        match election.published.setup == setup {
+            true => Ok(election),
+            false => Err(Error::new(format_args!(
+                "this directory already has another vote with the name {name:?}: pass a new name with --vote"
+            ))),
+        }
+    }
+
+    /// Returns whether all trustees have published their polynomials.
+    pub(super) fn have_all_joined(&self) -> bool {
+        self.published.record.dealings.len() == self.published.setup.trustees.len()
+    }
+
+    /// Returns the chain's time in seconds since 1970.
+    pub(super) fn now(&self) -> u64 {
+        self.devnet.chain().block().timestamp
+    }
+
+    pub(super) fn ballot_prover(&mut self) -> Result<&LoadedProver<Ballot>> {
+        prover(self.devnet, &mut self.ballot_prover)
+    }
+
+    /// Publishes a trustee's polynomial, unless it is published.
+    pub(super) fn join(&mut self, key: &TrusteeKey) -> Result<()> {
+        if self.step_of(key)? < Step::Join as u8 {
+            let (dealing, private) = key.deal(&self.published.committee())?;
+            let public = Payload::of(&private.words());
+            let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
+            let call = join_call(&dealing, public, proof_argument(&timed.proof));
+            self.send(account_of(key.encryption_key()), &call)?;
+        }
+        Ok(())
+    }
+
+    /// Checks the shares that a trustee has received, and confirms them, unless they are confirmed.
+    pub(super) fn confirm(&mut self, key: &TrusteeKey) -> Result<()> {
+        if self.step_of(key)? == Step::Join as u8 {
+            key.share(&self.published.committee(), &self.published.dealings())?;
+            self.send(account_of(key.encryption_key()), &Vote::confirmCall {})?;
+        }
+        Ok(())
+    }
+
+    /// Returns the private inputs of a voter's ballot for the option with the index `choice`.
+    pub(super) fn ballot(&self, voter: &Identity, choice: usize) -> Result<ballot::Private> {
+        if self.published.end.is_none() {
+            return Err(Error::new(
+                "the vote is not open yet: all trustees must run `zk-prove vote join` first",
+            ));
+        }
+        let rules = self.published.record.rules()?;
+        let bytes = self
+            .devnet
+            .reader()
+            .file(FOLDER, &rules.root.to_string())
+            .unwrap_or_default();
+        let stored = Tree::from_bytes(TREE, &bytes).unwrap_or_else(|| Tree::new(TREE));
+        let Some(path) = stored
+            .path_of(voter.leaf())
+            .filter(|path| path.root(voter.leaf()) == rules.root)
+        else {
+            let tree = tree_of(stored.all_leaves())?;
+            return Err(Error::new(
+                match tree.root() == rules.root && tree.to_bytes() == bytes {
+                    true => "this member is not on the list of voters",
+                    false => {
+                        "the stored list of voters is missing or damaged: the organiser must repeat `zk-prove vote open` with the same arguments"
+                    }
+                },
+            ));
+        };
+        // With too small a number of voters, the vote could be closed after the first ballots.
+        if stored.leaves() != u64::from(self.published.record.voters) {
+            return Err(Error::new(
+                "the contract has another number of voters than the list; nothing was sent",
+            ));
+        }
+        Ok(ballot::Private::new(rules, voter, path, choice, &mut OsRng))
+    }
+
+    pub(super) fn prove(
+        &mut self,
+        ballot: &ballot::Private,
+    ) -> Result<(Vote::castCall, TimedProof)> {
+        let timed = self.ballot_prover()?.prove(&ballot.public(), ballot)?;
+        Ok((cast_call(ballot, proof_argument(&timed.proof)), timed))
+    }
+
+    /// Sends a ballot, and returns the gas. All ballots come from the same account, which therefore does not show the voter.
+    pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
+        let gas = self
+            .devnet
+            .submit(OPERATOR, self.address, U256::ZERO, call)?
+            .gas;
+        self.refresh();
+        Ok(gas)
+    }
+
+    /// Closes the vote, unless it is closed.
+    pub(super) fn close(&mut self) -> Result<()> {
+        let Published {
+            record,
+            end,
+            is_closed,
+            ..
+        } = &self.published;
+        let missing = record.voters as usize - record.ballots.len();
+        match end.map(|end| end.saturating_sub(self.now())) {
+            _ if *is_closed => Ok(()),
+            Some(seconds @ 1..) if missing > 0 => Err(Error::new(format_args!(
+                "the vote is still open: it ends in {} min, or when all voters have voted (missing: {missing})",
+                seconds.div_ceil(60)
+            ))),
+            _ => self.send(OPERATOR, &Vote::closeCall {}).map(drop),
+        }
+    }
+
+    /// Publishes a trustee's share of the decryption, and returns the gas. Returns `None` if the share is already published.
+    pub(super) fn share(&mut self, key: &TrusteeKey) -> Result<Option<u64>> {
+        let committee = self.published.committee();
+        let context = Step::Share.context(committee.scope, key.number(&committee)?);
+        self.close()?;
+        if self.step_of(key)? == Step::Share as u8 {
+            return Ok(None);
+        }
+        let secret = key.share(&committee, &self.published.dealings())?;
+        let private =
+            decryption::Private::new(context, self.published.record.totals()?[0], *secret);
+        let public = Payload::of(&private.words());
+        let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
+        let call = share_call(&private, proof_argument(&timed.proof));
+        self.send(account_of(key.encryption_key()), &call).map(Some)
+    }
+
+    /// Publishes the result, and returns the gas. Returns `None` if shares are missing, or if the result is already published.
+    pub(super) fn tally(&mut self) -> Result<Option<u64>> {
+        let record = &self.published.record;
+        if record.shares.len() < record.threshold.into() || !record.counts.is_empty() {
+            return Ok(None);
+        }
+        if record.ballots.len() > 1_000 {
+            command_line::print_to_stderr("Decrypting the totals. This can take some seconds ...");
+        }
+        let call = self.published.tally_call(&record.tally()?);
+        self.send(OPERATOR, &call).map(Some)
+    }
+
+    /// Checks the whole record, and returns the verifiers of ballots and of trustees.
+    pub(super) fn audit(&mut self) -> Result<[Verifier; 2]> {
+        if self.published.record.counts.is_empty() {
+            return Err(Error::new(
+                "the vote has no result yet: the trustees must run `zk-prove vote tally` first",
+            ));
+        }
+        let ballots = self.ballot_prover()?.verifier().clone();
+        let trustees = prover(self.devnet, &mut self.trustee_prover)?
+            .verifier()
+            .clone();
+        self.published.record.audit(&ballots, &trustees)?;
+        Ok([ballots, trustees])
+    }
+
+    /// Returns whether one of the loaded keys is for development only.
+    pub(super) fn is_insecure(&self) -> bool {
+        let ballots = self
+            .ballot_prover
+            .as_ref()
+            .is_some_and(LoadedProver::is_insecure);
+        ballots
+            || self
+                .trustee_prover
+                .as_ref()
+                .is_some_and(LoadedProver::is_insecure)
+    }
+
+    /// Returns the number of the last step that a trustee has taken.
+    fn step_of(&self, key: &TrusteeKey) -> Result<u8> {
+        let call = Vote::trusteesCall(account_of(key.encryption_key()));
+        Ok(self
+            .devnet
+            .chain()
+            .view(OPERATOR, self.address, &call)?
+            .step)
+    }
+
+    /// Sends a transaction that the command may repeat, reads the new state, and returns the gas.
+    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<u64> {
+        let gas = self.devnet.call(from, self.address, call)?.gas;
+        self.refresh();
+        Ok(gas)
+    }
+
+    fn refresh(&mut self) {
+        self.published =
+            Published::read(self.devnet.chain(), self.address).expect("the contract is a vote");
+    }
+}

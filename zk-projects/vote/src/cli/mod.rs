@@ -1,0 +1,408 @@
+//! The command `zk-prove vote`.
+
+mod demo;
+mod election;
+mod open;
+mod page;
+
+use std::fmt;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use command_line::print_to_stderr;
+use devnet::{
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
+    ask_secret, read_secret,
+};
+use gadgets::identity::Identity;
+use gadgets::nullifier;
+use serde::Serialize;
+use zeroize::Zeroizing;
+
+use self::election::Election;
+use self::open::Open;
+use crate::contract::Published;
+use crate::record::Record;
+
+const EXAMPLES: &str = "\
+Examples:
+  zk-prove merkle new-identity --secret ann.secret >> voters.txt
+  zk-prove vote open --question 'Move the meeting?' --option yes --option no --voters voters.txt --trustees 5 --threshold 3 --until 20m
+  zk-prove vote cast --member ann.secret         # asks for the choice; scripts set ZK_PROVE_CHOICE
+  zk-prove vote close
+  zk-prove vote tally --trustee trustee-1.key    # repeat with two other trustees
+  zk-prove vote audit --page result.html
+  zk-prove vote demo";
+
+const TRUSTEE_EXAMPLES: &str = "\
+Examples:
+  zk-prove vote new-trustee --trustee tia.key >> trustees.txt
+  zk-prove vote open --trustee-list trustees.txt ...
+  zk-prove vote join --trustee tia.key";
+
+/// The variable with a voter's choice. The choice is never an argument, because other users of the machine can see arguments.
+const CHOICE: &str = "ZK_PROVE_CHOICE";
+
+/// Private voting: encrypted ballots, whose total several trustees decrypt together
+#[derive(Debug, Parser)]
+#[command(name = "vote", after_help = EXAMPLES)]
+enum Command {
+    /// As a trustee: create your key, and print its public part for the organiser
+    #[command(after_help = TRUSTEE_EXAMPLES)]
+    NewTrustee {
+        /// File to create for the key; only you can read it
+        #[arg(long, value_name = "FILE")]
+        trustee: PathBuf,
+    },
+    /// Create a vote. It opens when all trustees have joined. If the command is interrupted, repeat it
+    #[command(after_help = EXAMPLES)]
+    Open(Box<Open>),
+    /// As a trustee: take part in creating the key of a vote. Run it again when all trustees have run it once
+    #[command(after_help = TRUSTEE_EXAMPLES)]
+    Join {
+        #[command(flatten)]
+        vote: VoteArgs,
+        /// File with the trustee's key
+        #[arg(long, value_name = "FILE")]
+        trustee: PathBuf,
+    },
+    /// Encrypt your choice, and send it with a proof. The choice is read from ZK_PROVE_CHOICE, or from the terminal
+    #[command(after_help = EXAMPLES)]
+    Cast {
+        #[command(flatten)]
+        vote: VoteArgs,
+        /// File with the voter's secret
+        #[arg(long, value_name = "FILE")]
+        member: PathBuf,
+    },
+    /// Close a vote whose time is over, or in which all voters have voted
+    #[command(after_help = EXAMPLES)]
+    Close(VoteArgs),
+    /// As a trustee: publish your share of the decryption. The last share that is needed also publishes the result
+    #[command(after_help = EXAMPLES)]
+    Tally {
+        #[command(flatten)]
+        vote: VoteArgs,
+        /// File with the trustee's key
+        #[arg(long, value_name = "FILE")]
+        trustee: PathBuf,
+    },
+    /// Show a vote, and compare its voters and trustees with your lists. After the tally, also verify all proofs and the counts
+    #[command(after_help = EXAMPLES)]
+    Audit {
+        #[command(flatten)]
+        vote: VoteArgs,
+        /// File to create: a page with the result, which can repeat the audit in a browser without a network
+        #[arg(long, value_name = "FILE")]
+        page: Option<PathBuf>,
+        /// File with the voters' leaves. Check that exactly these people could vote
+        #[arg(long, value_name = "FILE")]
+        voters: Option<PathBuf>,
+        /// File with the trustees' public keys. Check that exactly these people are trustees
+        #[arg(long, value_name = "FILE")]
+        trustee_list: Option<PathBuf>,
+    },
+    /// Run a vote with five voters, one of whom cheats, in a temporary directory
+    #[command(after_help = EXAMPLES)]
+    Demo,
+}
+
+#[derive(Debug, Args)]
+struct VoteArgs {
+    #[command(flatten)]
+    place: DevnetArgs,
+    /// Name of the vote. A directory can have several votes
+    #[arg(long = "vote", value_name = "NAME", default_value = "first")]
+    name: String,
+}
+
+/// The command `zk-prove vote`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::NewTrustee { trustee } => open::new_trustee(&trustee),
+            Command::Open(open) => open.run(checked_keys),
+            Command::Join { vote, trustee } => {
+                let key = read_secret(&trustee)?;
+                vote.run(checked_keys, |election| {
+                    election.join(&key)?;
+                    if election.have_all_joined() {
+                        election.confirm(&key)?;
+                        print_to_stderr(
+                            "You have confirmed the key. You are done until the tally.",
+                        );
+                    }
+                    Report::new(&Status::of(election))
+                })
+            }
+            Command::Cast { vote, member } => cast(&vote, &read_secret(&member)?, checked_keys),
+            Command::Close(vote) => vote.run(checked_keys, |election| {
+                election.close()?;
+                Report::new(&Status::of(election))
+            }),
+            Command::Tally { vote, trustee } => {
+                let key = read_secret(&trustee)?;
+                vote.run(checked_keys, |election| {
+                    election.share(&key)?;
+                    election.tally()?;
+                    Report::new(&Status::of(election))
+                })
+            }
+            Command::Audit {
+                vote,
+                page,
+                voters,
+                trustee_list,
+            } => vote.run(checked_keys, |election| {
+                if let Some(path) = voters {
+                    open::check_voters(&path, &election.published.record)?;
+                    print_to_stderr("The voters are those in your list.");
+                }
+                if let Some(path) = trustee_list {
+                    open::check_trustees(&path, &election.published.committee().encryption_keys)?;
+                    print_to_stderr("The trustees are those in your list.");
+                }
+                if page.is_none() && election.published.record.counts.is_empty() {
+                    return Report::new(&Status::of(election));
+                }
+                let verifiers = election.audit()?;
+                if let Some(path) = page {
+                    write_page(
+                        &path,
+                        &page::render(&election.published, &verifiers, election.is_insecure())?,
+                    )?;
+                }
+                Report::new(&Status {
+                    audited: true,
+                    ..Status::of(election)
+                })
+            }),
+            Command::Demo => self.demo_alone(),
+        }
+    }
+
+    fn demo(&self, devnet: &mut Devnet, _: &Path) -> Result<DemoReport> {
+        demo::run(devnet)
+    }
+}
+
+impl VoteArgs {
+    fn run(
+        &self,
+        checked_keys: CheckedKeyCache,
+        command: impl FnOnce(&mut Election<'_>) -> Result<Report>,
+    ) -> Result<Report> {
+        self.place.run(checked_keys, |devnet| {
+            command(&mut Election::find(devnet, &self.name)?)
+        })
+    }
+}
+
+#[derive(Serialize)]
+struct Receipt {
+    ballot: String,
+    gas: u64,
+}
+
+impl fmt::Display for Receipt {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { ballot, gas } = self;
+        writeln!(
+            out,
+            "Your ballot is counted ({gas} gas). The result page will list it as {ballot}."
+        )
+    }
+}
+
+fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Result<Report> {
+    // Ask before the directory is locked, because the voter may take a while.
+    let (_, published) = election::locate(&vote.place.reader()?.chain()?, &vote.name)?;
+    let nullifier = nullifier::scoped(voter.secret(), published.record.scope());
+    if published
+        .record
+        .ballots
+        .iter()
+        .any(|ballot| ballot.values.nullifier == nullifier)
+    {
+        let receipt = page::receipt(nullifier);
+        return Err(Error::new(format_args!(
+            "you have already voted. The result page will list your ballot as {receipt}"
+        )));
+    }
+    let status = Status::at(&published, devnet::now());
+    if status.seconds_left.is_none_or(|seconds| seconds == 0) {
+        return Err(Error::new(format_args!(
+            "the vote is not open, so nothing was sent.\n{status}"
+        )));
+    }
+    print_to_stderr(status.to_string().trim_end());
+    let choice = choose(&published.record)?;
+    vote.run(checked_keys, |election| {
+        let ballot = election.ballot(voter, choice)?;
+        let (call, _) = election.prove(&ballot)?;
+        Report::new(&Receipt {
+            gas: election.cast(&call)?,
+            ballot: page::receipt(nullifier),
+        })
+    })
+}
+
+/// Returns the index of the option that the voter chooses.
+fn choose(record: &Record) -> Result<usize> {
+    let options = record.options.join(" | ");
+    let typed = match std::env::var(CHOICE) {
+        Ok(text) => {
+            print_to_stderr(format_args!("Your choice is taken from {CHOICE}."));
+            Zeroizing::new(text)
+        }
+        Err(_) => ask_secret("Your choice (not shown): ").map_err(|error| {
+            Error::new(format_args!(
+                "cannot ask for your choice ({error}): set {CHOICE} to one of {options}"
+            ))
+        })?,
+    };
+    let typed = Zeroizing::new(typed.trim().to_lowercase());
+    let found = record
+        .options
+        .iter()
+        .position(|option| option.to_lowercase() == *typed);
+    found.ok_or_else(|| {
+        Error::new(format_args!(
+            "your choice is not one of {options}; nothing was sent"
+        ))
+    })
+}
+
+/// Writes a new file. Removes it again if it is incomplete.
+fn write_page(path: &Path, html: &str) -> Result<()> {
+    let mut file = std::fs::File::create_new(path).map_err(Error::file(path))?;
+    file.write_all(html.as_bytes()).map_err(|error| {
+        let _ = std::fs::remove_file(path);
+        Error::file(path)(error)
+    })
+}
+
+/// The state of a vote.
+#[derive(Serialize)]
+struct Status {
+    question: String,
+    options: Vec<String>,
+    voters: u32,
+    ballots: usize,
+    /// Seconds until the end; `None` after `close`.
+    seconds_left: Option<u64>,
+    /// True until all trustees have joined and confirmed.
+    waits_for_trustees: bool,
+    shares: usize,
+    threshold: u8,
+    /// The trustees' public keys.
+    trustees: Vec<String>,
+    /// Number of trustees that have published their part of the key.
+    joined: usize,
+    /// The votes for each option; empty before the tally.
+    counts: Vec<u64>,
+    audited: bool,
+}
+
+impl Status {
+    fn of(election: &Election<'_>) -> Self {
+        Self::at(&election.published, election.now())
+    }
+
+    fn at(published: &Published, now: u64) -> Self {
+        let record = &published.record;
+        let end = published.end.filter(|_| !published.is_closed);
+        Self {
+            question: record.question.clone(),
+            options: record.options.clone(),
+            voters: record.voters,
+            ballots: record.ballots.len(),
+            seconds_left: end.map(|end| end.saturating_sub(now)),
+            waits_for_trustees: published.end.is_none(),
+            shares: record.shares.len(),
+            threshold: record.threshold,
+            trustees: published
+                .committee()
+                .encryption_keys
+                .into_iter()
+                .map(open::public_key_text)
+                .collect(),
+            joined: record.dealings.len(),
+            counts: record.counts.clone(),
+            audited: false,
+        }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            voters,
+            ballots,
+            shares,
+            threshold,
+            ..
+        } = self;
+        writeln!(out, "{}", self.question)?;
+        let (trustees, joined) = (self.trustees.len(), self.joined);
+        if self.waits_for_trustees || self.seconds_left.is_some() {
+            let options = self.options.join(" | ");
+            writeln!(
+                out,
+                "Options: {options}. Voters: {voters}. Any {threshold} of {trustees} trustees can decrypt."
+            )?;
+            return match self.seconds_left {
+                None if joined < trustees => writeln!(
+                    out,
+                    "Trustees that have run `zk-prove vote join`: {joined} of {trustees}."
+                ),
+                None => writeln!(
+                    out,
+                    "All trustees have joined. Those who have not confirmed the key must run `zk-prove vote join` again."
+                ),
+                Some(0) => writeln!(
+                    out,
+                    "The time is over. The trustees can run `zk-prove vote tally`."
+                ),
+                Some(seconds) => {
+                    writeln!(out, "The vote is open for {} min.", seconds.div_ceil(60))
+                }
+            };
+        }
+        let width = self
+            .options
+            .iter()
+            .map(|name| name.chars().count())
+            .max()
+            .unwrap_or(0);
+        for (option, count) in self.options.iter().zip(&self.counts) {
+            let bar = "#".repeat((count * 30).div_ceil(*ballots.max(&1) as u64) as usize);
+            writeln!(out, "  {option:width$}  {count:>4}  {bar}")?;
+        }
+        writeln!(
+            out,
+            "The vote is closed: {ballots} of {voters} voters took part."
+        )?;
+        if self.counts.is_empty() {
+            writeln!(
+                out,
+                "{shares} of the {threshold} required trustees have run `zk-prove vote tally`."
+            )?;
+        }
+        if self.audited {
+            writeln!(
+                out,
+                "All proofs are valid, and the counts are the decrypted sum of the ballots."
+            )?;
+        }
+        Ok(())
+    }
+}

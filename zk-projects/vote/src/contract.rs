@@ -1,0 +1,182 @@
+//! The calls of `Vote.sol`, and the record that its events contain.
+
+use alloy_primitives::{Address, Bytes, U256, keccak256};
+use alloy_sol_types::SolValue;
+use ark_bn254::Fr;
+use proof::payload::Payload;
+use smart_contracts::abi::Vote;
+use smart_contracts::chain::Chain;
+use smart_contracts::words::{number, word};
+
+use crate::record::{Cast, Proved, Record, Share};
+use crate::trustee::{Committee, Dealing};
+use crate::{ballot, decryption};
+
+/// The state of a vote, from the events of its contract.
+#[derive(Debug, Clone)]
+pub struct Published {
+    /// The arguments of the constructor.
+    pub setup: Vote::Setup,
+    /// The values that determine the result.
+    pub record: Record,
+    /// The end of the vote in seconds since 1970; `None` until all trustees have confirmed.
+    pub end: Option<u64>,
+    /// True after `close`.
+    pub is_closed: bool,
+}
+
+impl Published {
+    /// Reads the events of a contract. Returns `None` if it is not a vote.
+    #[must_use]
+    pub fn read(chain: &Chain, contract: Address) -> Option<Self> {
+        let setup = chain.events_of::<Vote::Created>(contract).next()?.setup;
+        let mut joined: Vec<Vote::Joined> = chain.events_of(contract).collect();
+        joined.sort_by_key(|event| event.number);
+        let mut shared: Vec<Vote::Shared> = chain.events_of(contract).collect();
+        shared.sort_by_key(|event| event.number);
+        let counts = chain
+            .events_of::<Vote::Result>(contract)
+            .flat_map(|event| event.counts);
+        let record = Record {
+            chain_id: chain.chain_id(),
+            contract: contract.into_array(),
+            question: setup.question.clone(),
+            options: setup.options.clone(),
+            root: number(setup.root),
+            voters: setup.voters,
+            threshold: setup.threshold,
+            dealings: joined.into_iter().map(dealing).collect(),
+            ballots: chain.events_of(contract).map(ballot).collect(),
+            shares: shared.into_iter().map(share).collect(),
+            counts: counts.map(|count| count.saturating_to()).collect(),
+        };
+        let opened = chain.events_of::<Vote::Opened>(contract).next();
+        let closed = chain.events_of::<Vote::Closed>(contract).next();
+        Some(Self {
+            setup,
+            record,
+            end: opened.map(|event| event.end.saturating_to()),
+            is_closed: closed.is_some(),
+        })
+    }
+
+    /// Returns the trustees' public values.
+    #[must_use]
+    pub fn committee(&self) -> Committee {
+        Committee {
+            scope: self.record.scope(),
+            threshold: self.setup.threshold,
+            encryption_keys: self
+                .setup
+                .encryptionKeys
+                .iter()
+                .map(|key| key.map(number))
+                .collect(),
+        }
+    }
+
+    /// Returns the dealings of the trustees that have joined.
+    #[must_use]
+    pub fn dealings(&self) -> Vec<Dealing> {
+        self.record
+            .dealings
+            .iter()
+            .map(|dealing| dealing.values.clone())
+            .collect()
+    }
+
+    /// Returns the call that publishes `counts`, with the first `threshold` shares.
+    #[must_use]
+    pub fn tally_call(&self, counts: &[u64]) -> Vote::tallyCall {
+        let shares = self.record.shares.iter().take(self.setup.threshold.into());
+        let shares = shares.map(|Proved { values, .. }| Vote::Share {
+            trustee: self.setup.trustees[usize::from(values.trustee) - 1],
+            points: std::array::from_fn(|index| word(values.points.as_flattened()[index])),
+        });
+        Vote::tallyCall {
+            claimed: counts.iter().copied().map(U256::from).collect(),
+            shares: shares.collect(),
+        }
+    }
+}
+
+fn dealing(event: Vote::Joined) -> Proved<Dealing> {
+    let values = Dealing {
+        coefficients: event
+            .coefficients
+            .iter()
+            .map(|point| point.map(number))
+            .collect(),
+        encrypted_shares: event.encryptedShares.into_iter().map(number).collect(),
+    };
+    Proved {
+        values,
+        proof: event.proof.into(),
+    }
+}
+
+fn ballot(event: Vote::Cast) -> Proved<Cast> {
+    let values = Cast {
+        nullifier: number(event.nullifier),
+        ciphertexts: event.ciphertexts.map(number),
+    };
+    Proved {
+        values,
+        proof: event.proof.into(),
+    }
+}
+
+fn share(event: Vote::Shared) -> Proved<Share> {
+    let [a, b, c, d] = event.points.map(number);
+    let values = Share {
+        trustee: event.number,
+        points: [[a, b], [c, d]],
+    };
+    Proved {
+        values,
+        proof: event.proof.into(),
+    }
+}
+
+/// Returns the account from which a trustee calls the contract on a local chain, which checks no signatures.
+#[must_use]
+pub fn account_of(encryption_key: [Fr; 2]) -> Address {
+    Address::from_word(keccak256(encryption_key.map(word).abi_encode()))
+}
+
+/// Returns the call with which a trustee joins.
+#[must_use]
+pub fn join_call(dealing: &Dealing, public: Payload, proof: Bytes) -> Vote::joinCall {
+    Vote::joinCall {
+        proof,
+        commitment: word(public.commitment),
+        own: dealing
+            .coefficients
+            .iter()
+            .map(|point| point.map(word))
+            .collect(),
+        encryptedShares: dealing.encrypted_shares.iter().copied().map(word).collect(),
+    }
+}
+
+/// Returns the call that casts a ballot.
+#[must_use]
+pub fn cast_call(private: &ballot::Private, proof: Bytes) -> Vote::castCall {
+    Vote::castCall {
+        proof,
+        commitment: word(private.public().commitment),
+        nullifier: word(private.nullifier()),
+        ciphertexts: private.ciphertexts().map(word),
+    }
+}
+
+/// Returns the call that publishes a trustee's share of the decryption.
+#[must_use]
+pub fn share_call(private: &decryption::Private, proof: Bytes) -> Vote::shareCall {
+    let words = private.words();
+    Vote::shareCall {
+        proof,
+        commitment: word(Payload::of(&words).commitment),
+        values: std::array::from_fn(|index| word(words[1 + index])),
+    }
+}

@@ -1,0 +1,395 @@
+//! Tests that run one vote with real proofs in the local EVM. Each test attacks a copy of the chain at one stage.
+
+use std::sync::LazyLock;
+
+use alloy_primitives::{Address, U256};
+use alloy_sol_types::{SolCall, SolValue};
+use ark_bn254::Fr;
+use ark_std::rand::SeedableRng;
+use ark_std::rand::rngs::StdRng;
+use gadgets::babyjubjub::{G, Point, Scalar, coordinates};
+use gadgets::identity::Identity;
+use gadgets::merkle::Tree;
+use proof::payload::Payload;
+use smart_contracts::abi::Vote;
+use smart_contracts::chain::{CallError, Chain, assert_reverts};
+use smart_contracts::contracts::VOTE;
+use smart_contracts::words::{number, word};
+use statement_suite::contract::{ALICE, ContractFixture, assert_gas, is_rejected};
+use vote::contract::{Published, account_of, cast_call, join_call, share_call};
+use vote::decryption::Step;
+use vote::record::{AuditError, Record};
+use vote::trustee::TrusteeKey;
+use vote::{Ballot, Decryption, ballot, decryption};
+
+static BALLOT: LazyLock<ContractFixture<Ballot>> = LazyLock::new(ContractFixture::create);
+static TRUSTEE: LazyLock<ContractFixture<Decryption>> = LazyLock::new(ContractFixture::create);
+static STORY: LazyLock<Story> = LazyLock::new(Story::run);
+
+/// The largest vote with nine options has this many voters. Only the first three are in the tree.
+const VOTERS: u32 = 4_095;
+const DURATION: u32 = 1_200;
+const CHOICES: [usize; 3] = [2, 8, 1];
+
+/// A vote at one stage.
+#[derive(Clone)]
+struct Scene {
+    chain: Chain,
+    contract: Address,
+}
+
+/// An honest vote with 3 of 5 trustees: the scene before each kind of call, and the calls.
+struct Story {
+    trustees: Vec<Address>,
+    created: Scene,
+    joins: Vec<Vote::joinCall>,
+    open: Scene,
+    casts: Vec<Vote::castCall>,
+    closed: Scene,
+    shares: Vec<Vote::shareCall>,
+    shared: Scene,
+}
+
+fn voters() -> (Vec<Identity>, Tree<3>) {
+    let random = &mut StdRng::seed_from_u64(2);
+    let voters: Vec<Identity> = CHOICES.iter().map(|_| Identity::random(random)).collect();
+    let mut tree = Tree::new(ballot::TREE);
+    tree.append(&voters.iter().map(Identity::leaf).collect::<Vec<_>>())
+        .unwrap();
+    (voters, tree)
+}
+
+fn setup(keys: &[TrusteeKey]) -> Vote::Setup {
+    Vote::Setup {
+        question: "Which digit?".to_owned(),
+        options: (0..9).map(|digit| digit.to_string()).collect(),
+        root: word(voters().1.root()),
+        voters: VOTERS,
+        duration: DURATION,
+        threshold: 3,
+        trustees: keys
+            .iter()
+            .map(|key| account_of(key.encryption_key()))
+            .collect(),
+        encryptionKeys: keys
+            .iter()
+            .map(|key| key.encryption_key().map(word))
+            .collect(),
+    }
+}
+
+impl Scene {
+    fn create(setup: Vote::Setup) -> Result<Self, CallError> {
+        let mut chain = BALLOT.chain();
+        let arguments = (
+            BALLOT.verifier(),
+            TRUSTEE.deploy_verifier(&mut chain),
+            setup,
+        );
+        let contract = chain
+            .deploy(ALICE, &VOTE.creation_code(), &arguments.abi_encode_params())?
+            .created;
+        Ok(Self { chain, contract })
+    }
+
+    /// Sends a call, and returns its gas.
+    fn send(&mut self, from: Address, call: &impl SolCall) -> Result<u64, CallError> {
+        Ok(self.chain.call(from, self.contract, U256::ZERO, call)?.gas)
+    }
+
+    fn published(&self) -> Published {
+        Published::read(&self.chain, self.contract).unwrap()
+    }
+}
+
+impl Story {
+    fn run() -> Self {
+        let keys = crate::trustees::keys(5);
+        let mut scene = Scene::create(setup(&keys)).unwrap();
+        let (created, committee, trustees) = (
+            scene.clone(),
+            scene.published().committee(),
+            setup(&keys).trustees,
+        );
+        let joins = Vec::from_iter(keys.iter().zip(&trustees).map(|(key, account)| {
+            let (dealing, private) = key.deal(&committee).unwrap();
+            let public = Payload::of(&private.words());
+            let call = join_call(&dealing, public, TRUSTEE.prove(&public, &private));
+            scene.send(*account, &call).unwrap();
+            call
+        }));
+        for account in &trustees {
+            scene.send(*account, &Vote::confirmCall {}).unwrap();
+        }
+        let (open, rules, (voters, tree)) = (
+            scene.clone(),
+            scene.published().record.rules().unwrap(),
+            voters(),
+        );
+        let casts = Vec::from_iter(voters.iter().zip(CHOICES).map(|(voter, choice)| {
+            let random = &mut StdRng::seed_from_u64(choice as u64);
+            let private = ballot::Private::new(
+                rules,
+                voter,
+                tree.path_of(voter.leaf()).unwrap(),
+                choice,
+                random,
+            );
+            let call = cast_call(&private, BALLOT.prove(&private.public(), &private));
+            scene.send(ALICE, &call).unwrap();
+            call
+        }));
+        scene.chain.skip_time(DURATION.into());
+        scene.send(ALICE, &Vote::closeCall {}).unwrap();
+        let (closed, published) = (scene.clone(), scene.published());
+        let shares = Vec::from_iter((1..).zip(keys.iter().zip(&trustees)).map(
+            |(number, (key, account))| {
+                let (context, secret) = (
+                    Step::Share.context(committee.scope, number),
+                    key.share(&committee, &published.dealings()),
+                );
+                let private = decryption::Private::new(
+                    context,
+                    published.record.totals().unwrap()[0],
+                    *secret.unwrap(),
+                );
+                let call = share_call(
+                    &private,
+                    TRUSTEE.prove(&Payload::of(&private.words()), &private),
+                );
+                scene.send(*account, &call).unwrap();
+                call
+            },
+        ));
+        Self {
+            trustees,
+            created,
+            joins,
+            open,
+            casts,
+            closed,
+            shares,
+            shared: scene,
+        }
+    }
+}
+
+const COUNTS: [u64; 9] = [0, 1, 1, 0, 0, 0, 0, 0, 1];
+
+#[test]
+fn any_three_of_five_trustees_decrypt_the_counts() {
+    let all = STORY.shared.published();
+    let mut most_gas = 0;
+    for subset in (0..32_u32).filter(|subset| subset.count_ones() == 3) {
+        let mut published = all.clone();
+        published
+            .record
+            .shares
+            .retain(|share| subset >> (share.values.trustee - 1) & 1 == 1);
+        most_gas = most_gas.max(
+            STORY
+                .shared
+                .clone()
+                .send(ALICE, &published.tally_call(&COUNTS))
+                .unwrap(),
+        );
+    }
+    assert_gas(most_gas, 242_900);
+}
+
+#[test]
+fn other_counts_and_other_shares_are_refused() {
+    let (mut scene, published) = (STORY.shared.clone(), STORY.shared.published());
+    let honest = published.tally_call(&COUNTS);
+    for counts in [
+        &[1, 0, 1, 0, 0, 0, 0, 0, 1][..],
+        &[0, 1, 1, 0, 0, 0, 0, 0, 2],
+        &[0, 1, 1, 0, 0, 0, 0, 1],
+        &[4_096, 1, 0, 0, 0, 0, 0, 0, 0],
+    ] {
+        assert_reverts(
+            scene.send(ALICE, &published.tally_call(counts)),
+            &Vote::WrongCounts,
+        );
+    }
+    // The message plus the order of G satisfies the equation too.
+    let mut wrapped = honest.clone();
+    wrapped.claimed[0] += word(gadgets::babyjubjub::from_scalar(-Scalar::from(1))) + U256::ONE;
+    assert_reverts(scene.send(ALICE, &wrapped), &Vote::WrongCounts);
+    let changes: [fn(&mut Vec<Vote::Share>); 3] = [
+        |all| all[1] = all[0].clone(),
+        |all| all.truncate(2),
+        |all| all[0].points = all[1].points,
+    ];
+    for change in changes {
+        let mut changed = honest.clone();
+        change(&mut changed.shares);
+        assert_reverts(scene.send(ALICE, &changed), &Vote::WrongShares);
+    }
+    scene.send(ALICE, &honest).unwrap();
+    assert_reverts(scene.send(ALICE, &honest), &Vote::AlreadyTallied);
+}
+
+#[test]
+fn ballot_counts_once_and_only_as_it_was_proved() {
+    let (mut scene, [first, second]) =
+        (STORY.open.clone(), [0, 1].map(|index| &STORY.casts[index]));
+    for index in 0..10 {
+        let mut changed = first.clone();
+        let values = [&mut changed.commitment, &mut changed.nullifier].into_iter();
+        *values.chain(&mut changed.ciphertexts).nth(index).unwrap() += U256::ONE;
+        assert!(is_rejected(scene.send(ALICE, &changed)), "{index}");
+    }
+    let alias = first.nullifier + word(-Fr::from(1)) + U256::ONE;
+    assert_reverts(
+        scene.send(
+            ALICE,
+            &Vote::castCall {
+                nullifier: alias,
+                ..first.clone()
+            },
+        ),
+        &Vote::WordNotInField,
+    );
+    let copy = Vote::castCall {
+        ciphertexts: first.ciphertexts,
+        ..second.clone()
+    };
+    assert!(is_rejected(scene.send(ALICE, &copy)));
+    assert_gas(scene.send(ALICE, first).unwrap(), 327_600);
+    assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
+}
+
+/// The sender of a ballot changes two words so that the payload's evaluation at the old challenge stays the same.
+#[test]
+fn contract_hashes_the_words_into_the_challenge() {
+    let (mut call, rules) = (
+        STORY.casts[0].clone(),
+        STORY.open.published().record.rules().unwrap(),
+    );
+    let challenge =
+        Payload::of(&rules.words(number(call.nullifier), call.ciphertexts.map(number))).challenge;
+    call.ciphertexts[6] = word(number(call.ciphertexts[6]) + Fr::from(1));
+    call.ciphertexts[7] = word(number(call.ciphertexts[7]) - challenge);
+    assert!(is_rejected(STORY.open.clone().send(ALICE, &call)));
+}
+
+#[test]
+fn each_call_is_refused_outside_its_stage() {
+    let (first, cast, share) = (STORY.trustees[0], &STORY.casts[0], &STORY.shares[0]);
+    let mut created = STORY.created.clone();
+    created.send(first, &STORY.joins[0]).unwrap();
+    assert_reverts(created.send(first, &STORY.joins[0]), &Vote::NotTrusteesTurn);
+    assert_reverts(
+        created.send(first, &Vote::confirmCall {}),
+        &Vote::NotTrusteesTurn,
+    );
+    assert_reverts(created.send(ALICE, cast), &Vote::NotOpen);
+    assert_reverts(created.send(ALICE, &Vote::closeCall {}), &Vote::NotOpen);
+    let mut open = STORY.open.clone();
+    assert_reverts(
+        open.send(first, &Vote::confirmCall {}),
+        &Vote::NotTrusteesTurn,
+    );
+    assert_reverts(open.send(first, share), &Vote::NotTheTotals);
+    open.chain.skip_time((DURATION - 1).into());
+    assert_reverts(open.send(ALICE, &Vote::closeCall {}), &Vote::TooEarly);
+    open.chain.skip_time(1);
+    assert_reverts(open.send(ALICE, cast), &Vote::NotOpen);
+    assert_reverts(STORY.closed.clone().send(ALICE, cast), &Vote::NotOpen);
+    assert_reverts(
+        STORY.shared.clone().send(first, share),
+        &Vote::NotTrusteesTurn,
+    );
+}
+
+#[test]
+fn trustee_must_know_its_first_coefficient() {
+    let (mut scene, own) = (STORY.created.clone(), &STORY.joins[1]);
+    assert!(
+        is_rejected(scene.send(STORY.trustees[1], &STORY.joins[0])),
+        "a copy of another trustee's call"
+    );
+    assert_reverts(scene.send(ALICE, own), &Vote::NotTrusteesTurn);
+    let [x, y] = STORY.joins[0].own[0].map(number);
+    let mut changed = own.clone();
+    changed.own[0] = coordinates(G - Point::new_unchecked(x, y)).map(word);
+    assert!(
+        is_rejected(scene.send(STORY.trustees[1], &changed)),
+        "a point that cancels another key"
+    );
+    changed.own[1] = [U256::ZERO; 2];
+    assert_reverts(
+        scene.send(STORY.trustees[1], &changed),
+        &Vote::MalformedPoints,
+    );
+}
+
+#[test]
+fn share_is_accepted_only_as_it_was_proved() {
+    let (mut scene, first, honest) = (STORY.closed.clone(), STORY.trustees[0], &STORY.shares[0]);
+    for index in 0..10 {
+        let mut changed = honest.clone();
+        changed.values[index] += U256::ONE;
+        match (index, scene.send(first, &changed)) {
+            (..2, outcome) => assert_reverts(outcome, &Vote::WrongKey),
+            (..6, outcome) => assert_reverts(outcome, &Vote::NotTheTotals),
+            (_, outcome) => assert!(is_rejected(outcome)),
+        }
+    }
+    assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
+    assert_gas(scene.send(first, honest).unwrap(), 252_100);
+}
+
+#[test]
+fn impossible_votes_are_not_created() {
+    let changes: [fn(&mut Vote::Setup); 5] = [
+        |setup| setup.voters += 1,
+        |setup| setup.options.push("10".to_owned()),
+        |setup| setup.threshold = 6,
+        |setup| setup.trustees[1] = setup.trustees[0],
+        |setup| setup.root = U256::ZERO,
+    ];
+    for change in changes {
+        let mut setup = setup(&crate::trustees::keys(5));
+        change(&mut setup);
+        assert_reverts(Scene::create(setup), &Vote::InvalidSetup);
+    }
+}
+
+#[test]
+fn audit_finds_every_change_of_the_record() {
+    let honest = Record {
+        counts: COUNTS.to_vec(),
+        ..STORY.shared.published().record
+    };
+    let audit =
+        |record: &Record| record.audit(BALLOT.prover().verifier(), TRUSTEE.prover().verifier());
+    assert_eq!(audit(&honest), Ok(()));
+    type Change = fn(&mut Record);
+    let changes: [(Change, AuditError); 7] = [
+        (|record| record.counts.swap(0, 1), AuditError::Counts),
+        (|record| record.options.swap(0, 1), AuditError::Dealing(1)),
+        (|record| record.root += Fr::from(1), AuditError::Ballot(1)),
+        (
+            |record| record.ballots.push(record.ballots[0].clone()),
+            AuditError::Ballot(4),
+        ),
+        (|record| record.ballots.truncate(2), AuditError::Share(1)),
+        (
+            |record| record.shares[1] = record.shares[0].clone(),
+            AuditError::Share(1),
+        ),
+        (|record| record.shares.truncate(2), AuditError::TooFewShares),
+    ];
+    for (change, expected) in changes {
+        let mut changed = honest.clone();
+        change(&mut changed);
+        assert_eq!(audit(&changed), Err(expected));
+    }
+}
+
+#[test]
+fn counts_are_found_from_the_shares() {
+    assert_eq!(STORY.shared.published().record.tally().unwrap(), COUNTS);
+}

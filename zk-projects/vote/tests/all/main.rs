@@ -1,0 +1,7 @@
+//! The tests of this crate as one program, so that dependencies are linked once.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod contract;
+mod statement;
+mod trustees;
