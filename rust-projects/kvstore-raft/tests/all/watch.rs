@@ -218,11 +218,10 @@ fn monitoring_shows_elections_and_the_loss_of_the_majority() {
     }
     watched.kill(elected);
     let last = watched.alive()[0];
-    let why = until("the last node is unhealthy", || {
-        let (status, why) = watched.get(last, "/healthz");
-        (status == 503).then_some(why)
+    // Until the node gives up on the dead leader, it is unhealthy for another reason: its reads get no answer.
+    until("the last node reports that it has no leader", || {
+        (watched.get(last, "/healthz") == (503, "no leader is known\n".to_owned())).then_some(())
     });
-    assert_eq!(why, "no leader is known\n");
     let alone = watched.scrape(last);
     assert_eq!(alone.get("kvs_raft_leader_id"), 0.0);
     assert_eq!(alone.get("kvs_up"), 1.0, "the node's thread responds");
