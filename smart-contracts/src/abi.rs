@@ -20,6 +20,8 @@ sol! {
         function submitWithoutData(bytes calldata proof, uint256 newRoot) external;
     }
 }
+sol! { #[sol(all_derives)] LightClient, "out/LightClient.json" }
+sol! { #[sol(all_derives)] RootImporter, "out/RootImporter.json" }
 sol! { #[sol(all_derives)] Verifier, "out/Verifier1.json" }
 sol! {
     #[sol(all_derives)]

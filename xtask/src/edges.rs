@@ -34,11 +34,15 @@ const TABLE: &[(&str, &str)] = &[
     ("history", ""),
     ("test-support", "wire"),
     ("percolator", "storage history"),
-    ("replica", "storage wire commands scripting raft percolator"),
+    ("attestation", "wire"),
+    (
+        "replica",
+        "attestation storage wire commands scripting raft percolator",
+    ),
     ("proto", ""),
     (
         "kvstore-raft",
-        "storage wire secrets command-line resp-server commands scripting raft raft-log replica percolator proto",
+        "storage wire secrets command-line resp-server commands scripting raft raft-log attestation replica percolator proto",
     ),
     (
         "raft-sim",
@@ -75,10 +79,14 @@ const TABLE: &[(&str, &str)] = &[
     ("login", APPLICATION),
     ("vote", APPLICATION),
     ("rollup", APPLICATION),
+    (
+        "light-client",
+        "wire secrets attestation command-line smart-contracts devnet",
+    ),
     ("browser", "gadgets ptau proof login vote"),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet pages mixer token-transfer merkle-proof password-verifier login vote rollup",
+        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet pages mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
     (
         "bench",

@@ -100,6 +100,7 @@ const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
 /// All commands, sorted by name. Each command also needs a line in `syntax.txt`.
 pub(crate) static COMMANDS: &[Spec] = &[
     write("APPEND", 3, ONE_KEY, strings::append),
+    connection("ATTEST", -2, NO_KEYS).with_subcommands(),
     connection("AUTH", -2, NO_KEYS),
     connection("BGSAVE", -1, NO_KEYS),
     connection("CLIENT", -2, NO_KEYS).with_subcommands(),

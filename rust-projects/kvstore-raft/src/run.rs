@@ -33,6 +33,7 @@ use crate::data_dir::open::open_states;
 use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::peers::Service;
 use crate::node::request_queue::NodeHandle;
+use crate::node::signer::{Signer, serve_committee};
 use crate::node::supervisor::{Supervisor, report_damage};
 use crate::node::thread::NodeError;
 use crate::services::admin::AdminService;
@@ -235,6 +236,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let (max, handshakes) = (connections.clients, tikv.handle.clone());
     let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
     services.spawn(clients);
+    services.spawn(serve_committee(shared.clone(), inbox.clone()));
     services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.
     let failed = tokio::select! {
@@ -322,6 +324,7 @@ fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> 
         authenticator: authenticator.clone(),
         settings: CommonSettings::of(config),
         api: config.api,
+        signer: Arc::new(Signer::new(&config.data_dir)),
         ..ClusterState::default()
     })
 }

@@ -30,6 +30,14 @@ impl Decoder {
         self.0.try_get_u128_le().map_err(|_| Malformed)
     }
 
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N]> {
+        let mut array = [0; N];
+        self.0
+            .try_copy_to_slice(&mut array)
+            .map_err(|_| Malformed)?;
+        Ok(array)
+    }
+
     pub(crate) fn text(&mut self) -> Result<String> {
         String::from_utf8(self.bytes()?.to_vec()).map_err(|_| Malformed)
     }

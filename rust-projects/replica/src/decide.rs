@@ -89,7 +89,7 @@ pub(crate) struct Moment<'a> {
 }
 
 impl<'a> Moment<'a> {
-    fn context(self, reader: &'a dyn Reader, database: Database) -> Context<'a> {
+    pub(crate) fn context(self, reader: &'a dyn Reader, database: Database) -> Context<'a> {
         Context {
             reader,
             version: self.version,

@@ -42,9 +42,11 @@
 //! - `upkeep` expires keys, flushes the engine, compacts the log and compares hashes. `space` handles full disks.
 //! - `snapshot` is the whole state for another server or a backup, `stream` its encoding, and `staging` receives it.
 //! - `registry` holds the members' addresses, and `announce` keeps them current. `upgrade` raises the cluster version.
+//! - `attest` decides what the servers sign for light clients.
 //! - `orders` handles the commands of operators, and `stopping` a graceful stop.
 
 mod announce;
+mod attest;
 mod backlog;
 mod chain;
 mod changes;
@@ -73,6 +75,7 @@ mod upgrade;
 mod upkeep;
 mod watches;
 
+pub use attest::{ATTESTATION_IS_OFF, AttestRequest, Attestation, MAX_ATTESTED_BYTES};
 pub use changes::{Changes, Lead};
 pub use clock::{ClockMessage, ClockRequest};
 pub use codec::Malformed;

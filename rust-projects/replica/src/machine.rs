@@ -19,6 +19,7 @@ use raft::{Configuration, Entry, Index, LogId, NodeId, Payload, SnapshotMeta};
 use storage::{Batch, Durability, Op, Reader, Snapshots};
 use wire::Reply;
 
+use crate::attest::{AttestRequest, Attestation, MAX_ATTESTED_BYTES, RecentClaims};
 use crate::backlog;
 use crate::chain::chain;
 use crate::codec::{Decoder, Malformed, put_len};
@@ -57,6 +58,8 @@ const EXPIRY_READ_BYTES: usize = 8 << 20;
 /// Number of bytes that a range deletion of a TiKV client counts towards the size of a step. All other reads and changes in the step are compared
 /// with each deleted range, so the time of a step grows with the square of their number.
 const RANGE_DELETION_BYTES: usize = 1 << 20;
+/// Number of bytes that a request about attestation counts towards the size of a step. Hashing a byte takes longer than reading it.
+const ATTESTATION_BYTES: usize = 8 * MAX_ATTESTED_BYTES;
 
 /// The state machine has failed, so this server must stop.
 #[derive(Debug, thiserror::Error)]
@@ -148,6 +151,9 @@ pub struct Machine {
     pub(crate) registry: Arc<Registry>,
     /// The range of keys that this cluster serves, as stored in the engine.
     pub(crate) region: Arc<Region>,
+    /// The state of attestation, as stored in the engine.
+    pub(crate) attestation: Arc<Attestation>,
+    pub(crate) claims: RecentClaims,
     /// The state of the commands that exists only on this server.
     pub(crate) local: Arc<LocalState>,
     pub(crate) evicted_keys: u64,
@@ -189,6 +195,8 @@ impl Machine {
         let region = Region::load(engine.latest())?;
         let local = LocalState::load(engine.latest())?;
         Ok(Self {
+            attestation: Arc::new(Attestation::load(engine.latest())?),
+            claims: RecentClaims::new(),
             engine,
             own,
             registry: Arc::new(registry),
@@ -391,13 +399,7 @@ impl Machine {
         let command = match &entry.payload {
             Payload::Noop => return Ok(()),
             Payload::Configuration(configuration) => {
-                self.own.configuration = configuration.clone();
-                let region = Arc::make_mut(&mut self.region);
-                region.epoch.configuration += 1;
-                region.put(batch);
-                if !configuration.is_joint() {
-                    Arc::make_mut(&mut self.registry).retain(configuration, batch);
-                }
+                self.reconfigure(configuration, batch);
                 return Ok(());
             }
             Payload::Command(command) => command,
@@ -421,6 +423,7 @@ impl Machine {
                 }
                 self.own.noted = (index, self.own.hash);
             }
+            Body::Attest(prefix) => self.change_attestation(batch, |state| state.prefix = prefix),
             Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {
@@ -436,7 +439,21 @@ impl Machine {
                     let is_own = (origin.node, origin.boot) == server;
                     let awaited =
                         (is_own && origin.sequence >= self.first_awaited).then_some(origin);
-                    self.request(entry, &request, awaited, reader, batch, effects)?;
+                    match AttestRequest::decode(&request) {
+                        None => self.request(entry, &request, awaited, reader, batch, effects)?,
+                        Some(request) => {
+                            let replies = vec![self.attest(
+                                request,
+                                (origin.node, entry.id.index),
+                                reader,
+                                batch,
+                            )?];
+                            effects.read_bytes += ATTESTATION_BYTES;
+                            effects
+                                .requests
+                                .extend(awaited.map(|origin| Applied { origin, replies }));
+                        }
+                    }
                 }
             }
             Body::Executed(origin, executed) => {
@@ -460,6 +477,17 @@ impl Machine {
             }
         }
         Ok(())
+    }
+
+    fn reconfigure(&mut self, configuration: &Configuration, batch: &mut Batch) {
+        self.own.configuration = configuration.clone();
+        let region = Arc::make_mut(&mut self.region);
+        region.epoch.configuration += 1;
+        region.put(batch);
+        if !configuration.is_joint() {
+            Arc::make_mut(&mut self.registry).retain(configuration, batch);
+        }
+        self.change_attestation(batch, |_| {});
     }
 
     /// Executes the request in `entry`. `awaited` is its id if a client of this server waits for the replies.

@@ -4,6 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use bytes::Bytes;
 use commands::Version;
 use raft::{Configuration, Index, Input, LogId, NodeId, PeerProgress, Refused, Time};
 
@@ -28,6 +29,8 @@ pub enum Order {
     Remove(NodeId),
     /// Transfers leadership to this voter, or to the most suitable one if `None`.
     Transfer(Option<NodeId>),
+    /// Lets the servers sign the values of the keys with this prefix for light clients. With `None`, they sign nothing.
+    Attest(Option<Bytes>),
 }
 
 /// The reason why an operator's command was refused. A refused command has no effect.
@@ -78,6 +81,14 @@ pub enum MembershipError {
         /// Number of these voters from which the leader has heard within the last election timeout, and which lack at most [`MAX_PROMOTION_LAG`] entries.
         responding: usize,
     },
+    /// After the removal of this voter, too few members of the signing committee would be left to hand over to the next committee.
+    #[error(
+        "without node {0}, too few nodes could sign for light clients; promote the replacement first. To remove the node anyway, run `kvs-admin cluster attest --off`: the light clients may then stop for good"
+    )]
+    NeededToSign(NodeId),
+    /// The command needs a newer cluster version.
+    #[error("this command needs cluster version {0}; upgrade all nodes of the cluster")]
+    NeedsVersion(Version),
     /// A cluster needs at least one voter.
     #[error(
         "node {0} is the only voting member and cannot be removed; promote another node first, or stop node {0} to end the cluster"
@@ -169,11 +180,28 @@ impl Replica {
         let change = match order {
             Order::Add(node, member) => return self.add(client, node, member),
             Order::Transfer(to) => return self.hand_over(client, to),
+            Order::Attest(prefix) => return self.set_attestation(client, prefix),
             Order::Promote(node) => Change::Promote(node),
             Order::Remove(node) => Change::Remove(node),
         };
         let goal = Goal::Answered(change, self.core.heartbeat_round());
         self.wait_for(client, goal, 2 * self.settings.raft.election_timeout);
+        Ok(())
+    }
+
+    fn set_attestation(
+        &mut self,
+        client: Client,
+        prefix: Option<Bytes>,
+    ) -> Result<(), MachineError> {
+        if self.required_version() < Version::V0_2 {
+            self.decline(client, MembershipError::NeedsVersion(Version::V0_2));
+            return Ok(());
+        }
+        match self.propose_records(vec![Body::Attest(prefix)])? {
+            Ok(id) => self.wait_for(client, Goal::Applied(id), self.settings.give_up),
+            Err(why) => self.refuse(client, why),
+        }
         Ok(())
     }
 
@@ -285,13 +313,21 @@ impl Replica {
                 return Err(MembershipError::OnlyVoter(node));
             }
             self.check_majority(&voters, round)?;
+            if !self
+                .machine
+                .attestation()
+                .survives(&self.members().0, &voters)
+            {
+                return Err(MembershipError::NeededToSign(node));
+            }
         } else if !learners.remove(&node) {
             return Err(MembershipError::NotAMember(node));
         }
         Ok(Input::Change { voters, learners })
     }
 
-    /// Proposes or refuses `change`. Keeps it waiting while too few voters have answered a heartbeat that is newer than `round`.
+    /// Proposes or refuses `change`. Keeps it waiting while too few voters have answered a heartbeat that is newer than `round`, or while
+    /// the signing committee may still hand over.
     fn continue_change(
         &mut self,
         order: Pending,
@@ -308,7 +344,9 @@ impl Replica {
             }
             (Ok(input), Change::Promote(_)) => self.order(order.client, input)?,
             (Ok(input), Change::Remove(node)) => self.remove(order.client, node, input)?,
-            (Err(MembershipError::NoMajority { .. }), _) if self.now.time < order.given_up => {
+            (Err(MembershipError::NoMajority { .. } | MembershipError::NeededToSign(_)), _)
+                if self.now.time < order.given_up =>
+            {
                 self.orders.push(order);
             }
             (Err(why), _) => self.decline(order.client, why),

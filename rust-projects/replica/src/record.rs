@@ -66,6 +66,8 @@ pub(crate) enum Body {
     Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
+    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2.
+    Attest(Option<Bytes>),
 }
 
 const ADVANCE: u8 = 0;
@@ -77,6 +79,8 @@ const UPGRADE: u8 = 5;
 const CLOCK_OFFSET: u8 = 6;
 const EXECUTED: u8 = 8;
 const EVICT: u8 = 11;
+const ATTEST_ON: u8 = 12;
+const ATTEST_OFF: u8 = 13;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -124,6 +128,11 @@ impl Record {
                 }
             }
             Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
+            Body::Attest(Some(prefix)) => {
+                out.put_u8(ATTEST_ON);
+                put_bytes(&mut out, prefix);
+            }
+            Body::Attest(None) => out.put_u8(ATTEST_OFF),
         }
         out.into()
     }
@@ -147,6 +156,8 @@ impl Record {
                 victims: decoder.many(Decoder::bytes)?,
             }),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
+            ATTEST_ON => Body::Attest(Some(decoder.bytes()?)),
+            ATTEST_OFF => Body::Attest(None),
             _ => return Err(Malformed),
         };
         decoder.end()?;
@@ -327,8 +338,9 @@ mod tests {
 
     fn body() -> impl Strategy<Value = Body> {
         let argument = prop::collection::vec(any::<u8>(), 0..9).prop_map(Bytes::from);
-        let command = prop::collection::vec(argument, 0..4);
+        let command = prop::collection::vec(argument.clone(), 0..4);
         prop_oneof![
+            prop::option::of(argument).prop_map(Body::Attest),
             Just(Body::Advance),
             (command.clone(), any::<bool>())
                 .prop_map(|(victims, is_full)| Body::Evict(Eviction { victims, is_full })),

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use raft::{Configuration, NodeId, SnapshotMeta};
 use storage::{Batch, Direction, KeyRange, Reader};
 
+use crate::attest;
 use crate::machine::{MachineError, MachineMetadata, OWN_KEY, StateEngine, malformed};
 use crate::registry::Registry;
 use crate::sessions::Sessions;
@@ -115,7 +116,7 @@ impl SnapshotWriter {
 }
 
 /// Restores a backup into an empty engine, as the state of a new cluster with one member. Restores the users' data and the time in the state, but not
-/// the members and sessions of the old cluster.
+/// the members, the sessions and the attestation of the old cluster.
 pub struct Restore<'a> {
     engine: &'a dyn StateEngine,
     filling: SnapshotWriter,
@@ -143,7 +144,7 @@ impl<'a> Restore<'a> {
     /// Errors of the engine, and bytes that are not a snapshot of this version. Delete the engine after an error, because it contains only a part of
     /// the snapshot.
     pub fn take(&mut self, bytes: &[u8]) -> Result<(), MachineError> {
-        let is_data = |key: &[u8]| !Registry::holds_key(key);
+        let is_data = |key: &[u8]| !Registry::holds_key(key) && key != attest::STATE_KEY;
         self.filling.take(self.engine, bytes, is_data)
     }
 

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use raft::{LogId, SnapshotMeta};
 
+use crate::attest::Attestation;
 use crate::machine::{Machine, MachineError, MachineMetadata, StateEngine};
 use crate::region::Region;
 use crate::registry::Registry;
@@ -139,6 +140,7 @@ impl Machine {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;
         let region = Region::load(staging.engine().latest())?;
+        let attestation = Attestation::load(staging.engine().latest())?;
         self.local = Arc::new(commands::LocalState::load(staging.engine().latest())?);
         // The snapshot does not say which keys have changed.
         self.watches = crate::watches::KnownWatches::default();
@@ -146,6 +148,8 @@ impl Machine {
         self.own = *own;
         self.registry = Arc::new(registry);
         self.region = Arc::new(region);
+        self.attestation = Arc::new(attestation);
+        self.claims.clear();
         Ok(())
     }
 }

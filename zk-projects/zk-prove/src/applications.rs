@@ -11,7 +11,7 @@ use crate::error::CliError;
 use crate::output::{self, Output};
 use crate::statements::{BuiltIn, Proves};
 
-/// An application and its statements. The name of the first statement is the name of the application's demo.
+/// An application and its statements. Its demo has the name of the first statement, or of the command if there is no statement.
 pub struct Entry(
     pub &'static dyn Application,
     pub &'static [&'static dyn BuiltIn],
@@ -36,6 +36,7 @@ pub(crate) const APPLICATIONS: &[Entry] = &[
         &Proves::<rollup::Batch<16>>::new("apply 16 deposits, transfers and exits to the accounts of a rollup"),
         &Proves::<rollup::Batch<2>>::new("the same for 2 operations, with a smaller key"),
     ]),
+    Entry(&light_client::cli::App, &[]),
 ];
 
 /// The applications that were passed to [`main_with`](crate::main_with). The list is global because clap builds commands without a

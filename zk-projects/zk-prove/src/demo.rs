@@ -68,8 +68,9 @@ impl fmt::Display for Table {
 pub(crate) fn run(app: Option<&str>, output: Output) -> Result<Outcome, CliError> {
     let chosen: Vec<_> = applications::all()
         .iter()
-        .filter_map(|Entry(application, statements)| {
-            Some((statements.first()?.name(), application))
+        .map(|Entry(application, statements)| match statements.first() {
+            Some(statement) => (statement.name().to_owned(), application),
+            None => (application.command().get_name().to_owned(), application),
         })
         .filter(|(name, _)| app.is_none_or(|app| app == *name))
         .collect();
@@ -83,9 +84,11 @@ pub(crate) fn run(app: Option<&str>, output: Output) -> Result<Outcome, CliError
     let mut devnet = Devnet::open(directory.path(), CheckedKeyCache::disabled(), None)?;
     let mut rows = Vec::new();
     for (name, application) in chosen {
-        output.note(&format!(
-            "{name}: creating a key, proving, calling the contract ..."
-        ));
+        if let (Err(missing), None) = (application.check_demo(), app) {
+            output.note(&format!("{name}: skipped, because {missing}"));
+            continue;
+        }
+        output.note(&format!("{name}: running ..."));
         rows.push(application.demo(&mut devnet, directory.path())?);
     }
     let is_as_expected = rows.iter().all(DemoReport::is_as_expected);

@@ -412,7 +412,7 @@ fn demo_reports_accepted_proofs_and_refused_attacks() {
     let place = TempDir::new().unwrap();
     let rows = json(&done(place.path(), "demo --json"));
     let rows = rows.as_array().unwrap();
-    assert_eq!(rows.len(), 7);
+    assert_eq!(rows.len(), 7 + usize::from(walkthroughs::has_store()));
     for row in rows {
         assert_eq!(row["accepted"], true, "{row}");
         let attacks = row["attacks"].as_array().unwrap();

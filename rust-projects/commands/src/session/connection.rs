@@ -41,6 +41,9 @@ impl Session {
             return subcommand::help(command.name());
         }
         match command.name() {
+            "ATTEST" => {
+                Reply::error("ERR only the nodes of a cluster support ATTEST: use `kvs-node`")
+            }
             "AUTH" => self.auth(args, host),
             "BGSAVE" => match &args[1..] {
                 [] => host.start_backup(),

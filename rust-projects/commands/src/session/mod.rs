@@ -72,7 +72,7 @@ pub enum Admitted<'a> {
     Unwatch(Reply),
     /// Send the reply, then close the connection.
     Close(Reply),
-    /// Execute this command: it reads or writes data, or is WATCH.
+    /// Execute this command: it reads or writes data, or is WATCH or ATTEST.
     Execute(Command<'a>),
     /// Execute the requests of a transaction, without other commands in between. Send their replies as one array.
     Exec(Vec<Vec<Bytes>>),
@@ -291,6 +291,9 @@ impl Session {
             return Admitted::Execute(command);
         }
         match command.name() {
+            "ATTEST" if host.is_replicated() && !args[1].eq_ignore_ascii_case(b"HELP") => {
+                Admitted::Execute(command)
+            }
             "DISCARD" => self.discard(),
             "EXEC" => self.take_transaction(),
             "QUIT" => Admitted::Close(Reply::OK),

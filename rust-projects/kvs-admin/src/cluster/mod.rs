@@ -38,6 +38,12 @@ const TRANSFER_EXAMPLES: &str = "\
 Examples:
   kvs-admin cluster transfer --token-file /var/lib/node-1/TOKEN
   kvs-admin cluster transfer --to 3 --token-file /var/lib/node-1/TOKEN";
+const ATTEST_EXAMPLES: &str = "\
+More than two thirds of the voting nodes must sign: 3 of 3, 3 of 4, or 4 of 5. `zk-prove light` passes their signatures to a contract.
+
+Examples:
+  kvs-admin cluster attest --prefix orders/ --token-file /var/lib/node-1/TOKEN
+  kvs-admin cluster attest --off --token-file /var/lib/node-1/TOKEN";
 const BACKUP_EXAMPLES: &str = "\
 Example:
   kvs-admin cluster backup monday.backup --token-file /var/lib/node-1/TOKEN";
@@ -114,6 +120,18 @@ pub(crate) enum Verb {
         /// Number of the new leader [default: the node with the most complete log]
         #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
         to: Option<u64>,
+        #[command(flatten)]
+        target: Target,
+    },
+    /// Let the nodes sign values for light clients
+    #[command(after_help = ATTEST_EXAMPLES)]
+    Attest {
+        /// Sign the values of the keys in database 0 that begin with this text; replaces the previous prefix
+        #[arg(long, required_unless_present = "off")]
+        prefix: Option<String>,
+        /// Sign nothing any more
+        #[arg(long, conflicts_with = "prefix")]
+        off: bool,
         #[command(flatten)]
         target: Target,
     },
@@ -225,6 +243,9 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             let done = format!("node {node} is not a member any more; delete its data directory");
             runtime.block_on(order(target, Order::Remove(*node), done, json))
         }
+        Verb::Attest { prefix, target, .. } => {
+            runtime.block_on(attest(target, prefix.as_deref(), json))
+        }
         Verb::Transfer { to, target } => {
             let done = match to {
                 Some(to) => format!("node {to} leads"),
@@ -233,6 +254,15 @@ pub(crate) fn run(verb: &Verb, json: bool) -> Result<(), Failure> {
             runtime.block_on(order(target, Order::Transfer(to.unwrap_or(0)), done, json))
         }
     }
+}
+
+async fn attest(target: &Target, prefix: Option<&str>, json: bool) -> Result<(), Failure> {
+    let done = match prefix {
+        Some(prefix) => format!("the nodes sign the values of the keys that begin with `{prefix}`"),
+        None => "the nodes sign nothing".to_owned(),
+    };
+    let prefix = prefix.map(|prefix| prefix.to_owned().into());
+    order(target, Order::Attest(pb::Attest { prefix }), done, json).await
 }
 
 async fn order(target: &Target, order: Order, done: String, json: bool) -> Result<(), Failure> {

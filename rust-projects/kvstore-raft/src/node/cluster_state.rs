@@ -6,9 +6,10 @@ use std::time::Instant;
 
 use commands::clock::SteadyClock;
 use raft::{NodeId, Term};
-use replica::{Region, Registry};
+use replica::{Attestation, Region, Registry};
 use tokio::sync::watch;
 
+use super::signer::Signer;
 use crate::base::authentication::Authenticator;
 use crate::base::config::{Api, CommonSettings};
 use crate::base::token::Token;
@@ -25,6 +26,7 @@ pub(crate) struct ClusterState {
     /// The options that must be the same on all nodes.
     pub(crate) settings: CommonSettings,
     pub(crate) registry: Arc<Registry>,
+    pub(crate) signer: Arc<Signer>,
     /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid while the stream is open.
     pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
     pub(crate) standing: Leadership,
@@ -53,7 +55,7 @@ impl ClusterState {
     }
 }
 
-/// The current term, the leader of this term, and the region that the cluster stores.
+/// The current term, the leader of this term, and the parts of the replicated state that the services need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Leadership {
     /// The cluster version.
@@ -61,6 +63,7 @@ pub(crate) struct Leadership {
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
     pub(crate) region: Arc<Region>,
+    pub(crate) attestation: Arc<Attestation>,
     /// `None` while the replica has no steady clock.
     pub(crate) clock: Option<TikvClock>,
 }

@@ -5,6 +5,7 @@ mod events;
 mod keep_alive;
 pub(crate) mod peers;
 pub(crate) mod request_queue;
+pub(crate) mod signer;
 mod slow_disk;
 pub(crate) mod snapshots;
 pub(crate) mod supervisor;

@@ -172,6 +172,8 @@ pub(crate) enum NodeRequest {
     Status(oneshot::Sender<(Status, DataStatus)>),
     /// Asks for a detailed report.
     Report(oneshot::Sender<Report>),
+    /// Asks for the message of the claim that the log entry with this index has created.
+    Claim(Index, oneshot::Sender<Option<attestation::Hash>>),
     /// An operator's command.
     Order(Order, ResponseSender),
     /// Asks for a snapshot of the whole state, for a backup.
@@ -482,6 +484,7 @@ impl NodeHandle {
             input,
             NodeRequest::Execute(..)
                 | NodeRequest::Status(_)
+                | NodeRequest::Claim(..)
                 | NodeRequest::Lead(_)
                 | NodeRequest::Decided(..)
         );
@@ -611,6 +614,12 @@ impl NodeHandle {
     /// Returns a detailed report; `None` if the node has stopped.
     pub(crate) async fn report(&self) -> Option<Report> {
         self.question(NodeRequest::Report).await
+    }
+
+    /// Returns the message of the claim that the log entry `index` has created, if the node knows it.
+    pub(crate) async fn claim_message(&self, index: Index) -> Option<attestation::Hash> {
+        self.question(|answer| NodeRequest::Claim(index, answer))
+            .await?
     }
 
     /// Returns a snapshot of the whole state; `None` if the node has stopped.

@@ -325,6 +325,9 @@ impl Node {
                 }
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
+                NodeRequest::Claim(index, answer) => {
+                    let _ = answer.send(self.replica.machine().claim_message(index));
+                }
                 NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
@@ -467,6 +470,7 @@ impl Node {
             term: core.hard_state().term,
             leader: core.leader(),
             region: Arc::clone(self.replica.machine().region()),
+            attestation: Arc::clone(self.replica.machine().attestation()),
             clock: self.replica.steady_clock().map(|steady| TikvClock {
                 steady,
                 started: self.started,

@@ -20,6 +20,8 @@ use crate::node::snapshots::pieces;
 
 /// Time after which a node that does not report its status is considered stuck.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// Maximum length of the prefix of attested keys, in bytes.
+const MAX_PREFIX_BYTES: usize = 256;
 
 pub(crate) struct AdminService {
     pub(crate) shared: Shared,
@@ -48,6 +50,14 @@ impl AdminService {
             Pb::Promote(node) => Order::Promote(node),
             Pb::Remove(node) => Order::Remove(node),
             Pb::Transfer(node) => Order::Transfer((node != 0).then_some(node)),
+            Pb::Attest(pb::Attest {
+                prefix: Some(prefix),
+            }) if prefix.len() > MAX_PREFIX_BYTES => {
+                return Err(Status::invalid_argument(format!(
+                    "the prefix may have at most {MAX_PREFIX_BYTES} bytes"
+                )));
+            }
+            Pb::Attest(attest) => Order::Attest(attest.prefix.map(|prefix| prefix.to_vec().into())),
             Pb::Add(add) => {
                 let name = self.shared.look().identity.name.clone();
                 if !add.name.is_empty() && add.name != name {

@@ -4,6 +4,7 @@
 //! one confirmation of the leader. A read waits for the writes before it, so a client sees its own writes, in order. After
 //! READONLY this node answers reads from its own state, without asking the leader.
 
+mod attest;
 mod failover;
 
 use std::collections::VecDeque;
@@ -130,6 +131,8 @@ enum Step {
     Reply(Reply),
     /// The command WATCH.
     Watch(Vec<Bytes>),
+    /// The command ATTEST.
+    Attest(Vec<Bytes>),
     /// The reply to a command that ends all watches.
     Unwatch(Reply),
     /// A script. It is not part of a group, because the commands of a group share their limits and fail together.
@@ -145,7 +148,7 @@ impl Step {
     fn memory_bytes(&self) -> usize {
         match self {
             Self::Reply(reply) | Self::Unwatch(reply) => reply.memory_bytes(),
-            Self::Watch(command) | Self::Script(command) => size(command),
+            Self::Watch(command) | Self::Attest(command) | Self::Script(command) => size(command),
             Self::Transaction(commands, _) => request_queue::size(commands),
             Self::Group(group) => group.bytes,
         }
@@ -174,6 +177,10 @@ impl Handler for ClientHandler {
             match step {
                 Step::Reply(reply) => encode(&reply, protocol, replies),
                 Step::Watch(command) => encode(&self.watch(command).await, protocol, replies),
+                Step::Attest(command) => {
+                    let (Ok(reply) | Err(reply)) = Box::pin(self.attest(&command)).await;
+                    encode(&reply, protocol, replies);
+                }
                 Step::Script(command) => encode(&self.write_one(command).await, protocol, replies),
                 Step::Unwatch(reply) => {
                     self.watches = Some(Vec::new());
@@ -324,6 +331,7 @@ impl ClientHandler {
             Admitted::Unwatch(reply) => Step::Unwatch(reply),
             Admitted::Close(reply) => return (Some(Step::Reply(reply)), true),
             Admitted::Execute(command) if command.name() == "WATCH" => Step::Watch(args),
+            Admitted::Execute(command) if command.name() == "ATTEST" => Step::Attest(args),
             Admitted::Execute(command) if command.flow() == CommandKind::Script => {
                 Step::Script(args)
             }

@@ -1,5 +1,6 @@
 //! Tests of operators' commands (add, promote and remove servers; transfer leadership) and of a graceful stop.
 
+mod attest;
 mod clocks;
 
 use std::collections::BTreeSet;

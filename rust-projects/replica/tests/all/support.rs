@@ -178,6 +178,14 @@ impl Cluster {
         self.writes(node, &[words])[0]
     }
 
+    /// Like [`Self::write`], for any request.
+    pub(crate) fn request(&mut self, node: NodeId, request: Request) -> Client {
+        self.clients += 1;
+        self.step(node, Event::Write(vec![(self.clients, request)]));
+        self.deliver();
+        self.clients
+    }
+
     /// Sends several write requests to a server at once. Returns the ids for [`Cluster::answer`].
     pub(crate) fn writes(&mut self, node: NodeId, requests: &[&str]) -> Vec<Client> {
         let writes = requests.iter().map(|words| {

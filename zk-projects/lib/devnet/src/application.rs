@@ -21,6 +21,15 @@ pub trait Application: Sync {
     /// If the command fails.
     fn run(&self, arguments: &clap::ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report>;
 
+    /// Checks that the other programs that [`Self::demo`] needs are installed.
+    ///
+    /// # Errors
+    ///
+    /// If one is missing.
+    fn check_demo(&self) -> Result<()> {
+        Ok(())
+    }
+
     /// Runs the application from key to contract on a new devnet, and tries attacks. `directory` is for temporary files.
     ///
     /// # Errors

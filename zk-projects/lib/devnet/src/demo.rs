@@ -9,11 +9,11 @@ use serde::Serialize;
 use crate::{ErrorKind, LoadedProver, Result, TimedProof};
 
 /// The result of one application's demo.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Default, Serialize)]
 pub struct DemoReport {
     /// Name of the statement that was proved.
     pub application: &'static str,
-    /// Number of constraints of the circuit.
+    /// Number of constraints of the circuit; 0 if the application needs no proof.
     pub constraints: usize,
     /// Time to create the key, in milliseconds.
     pub setup_ms: f64,
@@ -52,12 +52,15 @@ impl fmt::Display for DemoReport {
             )?;
         }
         let gas: Vec<String> = self.gas.iter().map(ToString::to_string).collect();
-        let (constraints, proving) = (self.constraints, self.proving_ms);
-        writeln!(
-            out,
-            "\n{constraints} constraints, proved in {proving} ms. Gas: {}",
-            gas.join(", ")
-        )
+        writeln!(out)?;
+        if self.constraints > 0 {
+            write!(
+                out,
+                "{} constraints, proved in {} ms. ",
+                self.constraints, self.proving_ms
+            )?;
+        }
+        writeln!(out, "Gas: {}", gas.join(", "))
     }
 }
 
@@ -98,17 +101,22 @@ impl DemoReport {
         let verifier = loaded.prover.verifier();
         verifier.verify(&timed.public, &timed.proof)?;
         Ok(Self {
-            application: S::NAME,
             constraints: loaded.r1cs.constraints(),
             setup_ms: milliseconds(loaded.setup),
             witness_ms: milliseconds(timed.witness),
             proving_ms: milliseconds(timed.proving),
             verifying_ms: milliseconds(began.elapsed()),
-            gas: Vec::new(),
-            accepted: false,
-            attacks: Vec::new(),
-            story: Vec::new(),
+            ..Self::without_proof(S::NAME)
         })
+    }
+
+    /// Creates the report of an application that needs no proof.
+    #[must_use]
+    pub fn without_proof(application: &'static str) -> Self {
+        Self {
+            application,
+            ..Self::default()
+        }
     }
 
     /// Adds a step to the story.

@@ -1,12 +1,12 @@
-//! The proof systems that are separate programs.
+//! The other programs of this project.
 
 use std::env;
 use std::path::{Path, PathBuf};
 
-/// Returns the path of the separate program for `zk-prove COMMAND`. Looks beside this program, then in the repository in which this program was
+/// Returns the path of the program with this name. Looks beside this program, then in the repository in which this program was
 /// built, then in `PATH`.
 #[must_use]
-pub fn find_program(command: &str) -> Option<PathBuf> {
+pub fn find_program(name: &str) -> Option<PathBuf> {
     let own = env::current_exe().unwrap_or_default();
     let beside = own.parent().map(Path::to_owned);
     let target = own.ancestors().nth(2).filter(|dir| dir.ends_with("target"));
@@ -15,6 +15,6 @@ pub fn find_program(command: &str) -> Option<PathBuf> {
     let installed = env::split_paths(&path).filter(|dir| dir.is_absolute());
     let directories = beside.into_iter().chain(built).chain(installed);
     directories
-        .map(|dir| dir.join(format!("zk-prove-{command}")))
+        .map(|dir| dir.join(name))
         .find(|program| program.is_file())
 }

@@ -56,7 +56,7 @@ pub struct ListenArgs {
     /// Address to listen on; port 0 chooses a free port. An address that other machines can reach needs --tls-cert
     #[arg(long, value_name = "HOST:PORT", value_parser = command_line::address)]
     listen: Option<SocketAddr>,
-    /// Address at which browsers reach the site, such as https://example.com. Default: a name that ends with .localhost
+    /// Address at which browsers reach the site, such as `https://example.com`. Default: a name that ends with .localhost
     #[arg(long)]
     url: Option<String>,
     /// File with the site's certificate chain (PEM)

@@ -158,7 +158,7 @@ struct Folder {
 impl Folder {
     fn new(keys: PathBuf) -> Result<Self> {
         let missing = "the program zk-prove-fold is missing: run `cargo build --release --manifest-path zk-projects/systems/Cargo.toml --bin zk-prove-fold` in the repository";
-        let program = find_program("fold").ok_or_else(|| Error::new(missing))?;
+        let program = find_program("zk-prove-fold").ok_or_else(|| Error::new(missing))?;
         let (scratch, step, mut bytes) =
             (tempfile::tempdir()?, history::constraints()?, Vec::new());
         r1cs::write(&step, &Labels::identity(&step), &mut bytes)?;

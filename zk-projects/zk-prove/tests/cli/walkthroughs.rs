@@ -91,6 +91,27 @@ fn walkthrough_of_the_rollup_works() {
     run_page("zk-projects/rollup/README.md");
 }
 
+/// Returns whether the store's programs were built beside `zk-prove`. Prints a notice if not.
+pub(crate) fn has_store() -> bool {
+    let own = Path::new(env!("CARGO_BIN_EXE_zk-prove"));
+    let is_built = ["kvs-node", "kvs-admin", "kvs-client"]
+        .iter()
+        .all(|name| own.with_file_name(name).exists());
+    if !is_built {
+        test_support::skip(
+            "the light client needs the store's programs: run `cargo test --workspace`",
+        );
+    }
+    is_built
+}
+
+#[test]
+fn walkthrough_of_the_light_client_works() {
+    if has_store() {
+        run_page("zk-projects/light-client/README.md");
+    }
+}
+
 #[cfg(feature = "noir")]
 #[test]
 fn walkthrough_of_noir_works() {

@@ -1,0 +1,90 @@
+//! The command ATTEST, with which light clients get signed values and committees.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use attestation::Handover;
+use bytes::Bytes;
+use commands::Database;
+use replica::{ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation};
+use wire::Reply;
+
+use super::{ClientHandler, refusal};
+use crate::base::metrics::Consistency;
+use crate::node::signer;
+
+/// Time for which a request waits for the first committee.
+const COMMITTEE_WAIT: Duration = Duration::from_secs(5);
+
+impl ClientHandler {
+    /// Executes ATTEST. The session has checked the subcommand and the number of arguments.
+    pub(super) async fn attest(&self, args: &[Bytes]) -> Result<Reply, Reply> {
+        if self.database != Database::default() {
+            return Err(Reply::error("ERR ATTEST works only in database 0"));
+        }
+        let state = self.attestation().await?;
+        match &args[1].to_ascii_uppercase()[..] {
+            b"GET" => match self
+                .ask(
+                    AttestRequest::Claim(args[2].clone()).encode(),
+                    Consistency::Write,
+                )
+                .await
+            {
+                Answer::Replies(mut replies) => Ok(replies.swap_remove(0)),
+                other => Err(refusal(&other)),
+            },
+            b"SIGN" => self.sign_claim(number(&args[2])?).await,
+            b"HANDOVER" => Ok(state
+                .handovers
+                .get(&number(&args[2])?)
+                .map_or(Reply::NullArray, Handover::to_reply)),
+            _ => Ok(state
+                .committee
+                .to_reply(self.shared.look().identity.cluster.unwrap_or(0))),
+        }
+    }
+
+    /// Returns the state of attestation after all acknowledged writes, or an error if there is no committee.
+    async fn attestation(&self) -> Result<Arc<Attestation>, Reply> {
+        match self.ask(Vec::new(), Consistency::Read).await {
+            Answer::Replies(_) => {}
+            other => return Err(refusal(&other)),
+        }
+        let is_forming =
+            |state: &Attestation| state.prefix.is_some() && state.committee.members.is_empty();
+        let formed = self
+            .shared
+            .until(|view| !is_forming(&view.standing.attestation));
+        let _ = tokio::time::timeout(COMMITTEE_WAIT, formed).await;
+        let state = Arc::clone(&self.shared.look().standing.attestation);
+        if state.prefix.is_none() {
+            Err(Reply::error(ATTESTATION_IS_OFF))
+        } else if is_forming(&state) {
+            Err(Reply::error(
+                "ERR the first committee needs the keys of all voting nodes: start or remove the nodes that are down",
+            ))
+        } else {
+            Ok(state)
+        }
+    }
+
+    async fn sign_claim(&self, index: u64) -> Result<Reply, Reply> {
+        let unknown =
+            Reply::error("ERR this node knows no claim with this index: send ATTEST GET again");
+        let message = self.inbox.claim_message(index).await.ok_or(unknown)?;
+        match signer::sign(&self.shared, message).await {
+            Ok(signature) => Ok(signature.to_reply()),
+            Err(_) => Err(Reply::error(
+                "ERR this node cannot use the file SIGNING_KEY in its data directory: restore it, or replace the node",
+            )),
+        }
+    }
+}
+
+fn number(argument: &[u8]) -> Result<u64, Reply> {
+    let parsed = str::from_utf8(argument)
+        .ok()
+        .and_then(|text| text.parse().ok());
+    parsed.ok_or(Reply::error("ERR value is not an integer or out of range"))
+}

@@ -1,0 +1,34 @@
+// SPDX-License-Identifier: MIT OR Apache-2.0
+pragma solidity 0.8.37;
+
+import {LightClient} from "./LightClient.sol";
+import {Roots} from "./Roots.sol";
+
+/// @title The root of a list that a cluster stores, for contracts such as `Pass` that check proofs about the list
+/// @dev The value of the key must be the root as 32 big-endian bytes. The list changes only when somebody passes on a newer value.
+contract RootImporter {
+    /// The light client has another value for the key.
+    error NotTheStoredRoot();
+
+    LightClient public immutable client;
+    bytes32 public immutable keyHash;
+    Roots public immutable list;
+
+    constructor(LightClient client_, bytes32 keyHash_, uint256 root) {
+        client = client_;
+        keyHash = keyHash_;
+        requireStored(root);
+        list = new Roots(address(this), root, 10 minutes);
+    }
+
+    /// Makes the light client's value of the key the current root of `list`. Anyone may call this function.
+    function update(uint256 root) external {
+        requireStored(root);
+        list.setRoot(root);
+    }
+
+    function requireStored(uint256 root) private view {
+        (bytes32 valueHash,,) = client.entries(keyHash);
+        if (valueHash != keccak256(abi.encode(root))) revert NotTheStoredRoot();
+    }
+}

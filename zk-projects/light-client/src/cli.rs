@@ -1,0 +1,354 @@
+//! The command `zk-prove light`.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+
+use alloy_primitives::{Address, Bytes};
+use attestation::{Committee, quorum};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use devnet::{
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
+};
+use secrets::Secret;
+use serde::Serialize;
+use smart_contracts::abi::LightClient as Contract;
+use smart_contracts::contracts::LIGHT_CLIENT;
+
+use crate::cluster::Cluster;
+use crate::{calls, demo};
+
+const EXAMPLES: &str = "\
+Examples:
+  kvs-admin cluster attest --prefix orders/ --token-file kvs-dev/node-1/TOKEN
+  zk-prove light deploy
+  zk-prove light prove orders/17
+  zk-prove light follow --node 127.0.0.1:4003
+  zk-prove light demo";
+
+/// Name of the contract.
+const NAME: &str = "light";
+
+/// Light client: a contract accepts values from a cluster of kvs-node, with the signatures of its nodes
+#[derive(Debug, Parser)]
+#[command(name = "light", after_help = EXAMPLES)]
+enum Command {
+    /// Deploy a contract that trusts the cluster's current committee, which is its voting nodes
+    #[command(after_help = EXAMPLES)]
+    Deploy(Place),
+    /// Let the nodes sign the value of a key, and store it in the contract. The value becomes public
+    #[command(after_help = EXAMPLES)]
+    Prove {
+        #[command(flatten)]
+        place: Place,
+        /// A key of database 0
+        key: String,
+    },
+    /// Tell the contract about all changes of the committee; `prove` does this too
+    #[command(after_help = EXAMPLES)]
+    Follow(Place),
+    /// Start five nodes in a temporary directory, replace all of them, and try forgeries. Needs kvs-node and kvs-admin
+    #[command(after_help = EXAMPLES)]
+    Demo,
+}
+
+#[derive(Debug, Args)]
+struct Place {
+    #[command(flatten)]
+    devnet: DevnetArgs,
+    /// Address of any node for Redis clients (its --addr)
+    #[arg(
+        long,
+        value_name = "HOST:PORT",
+        default_value = "127.0.0.1:4000",
+        env = "ZK_PROVE_NODE"
+    )]
+    node: String,
+    /// File whose first line is the password for Redis clients
+    #[arg(long, value_name = "FILE")]
+    password_file: Option<PathBuf>,
+}
+
+impl Place {
+    fn run(
+        self,
+        checked_keys: CheckedKeyCache,
+        command: impl FnOnce(&mut Devnet, &Cluster) -> Result<Report>,
+    ) -> Result<Report> {
+        let cluster = Cluster {
+            node: self.node,
+            password: self
+                .password_file
+                .as_deref()
+                .map(Secret::read)
+                .transpose()?,
+        };
+        self.devnet
+            .run(checked_keys, |devnet| command(devnet, &cluster))
+    }
+}
+
+/// The command `zk-prove light`.
+#[derive(Debug, Clone, Copy)]
+pub struct App;
+
+impl Application for App {
+    fn command(&self) -> clap::Command {
+        Command::command()
+    }
+
+    fn run(&self, arguments: &ArgMatches, checked_keys: CheckedKeyCache) -> Result<Report> {
+        match Command::from_arg_matches(arguments)? {
+            Command::Deploy(place) => place.run(checked_keys, |devnet, cluster| {
+                Report::new(&LightClient::deploy(devnet, cluster)?.status())
+            }),
+            Command::Follow(place) => place.run(checked_keys, |devnet, cluster| {
+                let mut client = LightClient::open(devnet, cluster)?;
+                client.follow(devnet, cluster, cluster.committee()?.1.epoch)?;
+                Report::new(&client.status())
+            }),
+            Command::Prove { place, key } => place.run(checked_keys, |devnet, cluster| {
+                Report::new(&LightClient::open(devnet, cluster)?.prove(devnet, cluster, &key)?)
+            }),
+            Command::Demo => self.demo_alone(),
+        }
+    }
+
+    fn check_demo(&self) -> Result<()> {
+        demo::programs().map(drop)
+    }
+
+    fn demo(&self, devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
+        demo::run(devnet, directory)
+    }
+}
+
+/// The devnet's contract.
+pub(crate) struct LightClient {
+    pub(crate) contract: Address,
+    pub(crate) cluster: u128,
+    pub(crate) committee: Committee,
+    /// The gas of each handover that this value has sent.
+    pub(crate) handover_gas: Vec<u64>,
+}
+
+impl LightClient {
+    pub(crate) fn deploy(devnet: &mut Devnet, cluster: &Cluster) -> Result<Self> {
+        if devnet.chain().named(NAME).is_some() {
+            return Err(Error::new(
+                "this directory already has a light client: choose another directory with --dir",
+            ));
+        }
+        let (id, committee) = cluster.committee()?;
+        devnet.deploy(
+            NAME,
+            &LIGHT_CLIENT.creation_code(),
+            &calls::creation(id, &committee),
+        )?;
+        Self::open(devnet, cluster)
+    }
+
+    /// Reads the state of the contract, and checks that it belongs to `cluster`.
+    fn open(devnet: &Devnet, cluster: &Cluster) -> Result<Self> {
+        let missing = || {
+            Error::new(
+                "there is no light client: run `zk-prove light deploy` first, with the same --dir",
+            )
+        };
+        let (chain, node) = (devnet.chain(), &cluster.node);
+        let contract = chain.named(NAME).ok_or_else(missing)?;
+        let client = Self {
+            contract,
+            cluster: chain.view(OPERATOR, contract, &Contract::clusterCall {})?,
+            committee: calls::current_committee(chain, contract).ok_or_else(missing)?,
+            handover_gas: Vec::new(),
+        };
+        match cluster.committee()?.0 == client.cluster {
+            true => Ok(client),
+            false => Err(Error::new(format_args!(
+                "{node} does not belong to the contract's cluster {:032x}: check --node. A restored cluster needs a new contract",
+                client.cluster
+            ))),
+        }
+    }
+
+    /// Sends the handovers until the contract has the committee with this epoch.
+    fn follow(&mut self, devnet: &mut Devnet, cluster: &Cluster, epoch: u64) -> Result<()> {
+        while self.committee.epoch < epoch {
+            let handover = cluster.handover(self.committee.epoch)?.ok_or_else(|| {
+                Error::new("the contract's committee has lost too many members to sign a successor: deploy a new contract, with another --dir")
+            })?;
+            let receipt = devnet.call(
+                OPERATOR,
+                self.contract,
+                &calls::follow(&handover, &self.committee),
+            )?;
+            self.handover_gas.push(receipt.gas);
+            self.committee = self.committee.next(handover.members);
+        }
+        Ok(())
+    }
+
+    /// Collects the signatures for the current value of `key`. Returns the call that stores it, and the result for each node.
+    pub(crate) fn prepare(
+        &mut self,
+        devnet: &mut Devnet,
+        cluster: &Cluster,
+        key: &str,
+    ) -> Result<(Contract::storeCall, Vec<NodeRow>)> {
+        let claim = cluster.claim(key.as_bytes())?;
+        let answers = cluster.signatures(&claim)?;
+        self.follow(devnet, cluster, claim.epoch)?;
+        let (message, members) = (claim.message(&self.committee), &self.committee.members);
+        let (mut signed, mut rows) = (Vec::new(), Vec::new());
+        for answer in answers {
+            let checked = answer.signature.and_then(|signature| {
+                let signer = signature
+                    .signer(self.cluster, &message)
+                    .filter(|signer| members.contains(signer));
+                Ok((
+                    signer.ok_or_else(|| {
+                        Error::new("not a signature of a member of the committee")
+                    })?,
+                    signature,
+                ))
+            });
+            signed.extend(
+                checked
+                    .as_ref()
+                    .ok()
+                    .filter(|(signer, _)| signed.iter().all(|(other, _)| other != signer))
+                    .copied(),
+            );
+            rows.push(NodeRow {
+                node: answer.node,
+                addr: answer.addr,
+                signer: checked.as_ref().ok().map(|(signer, _)| signer.into()),
+                error: checked.err().map(|error| error.to_string()),
+            });
+        }
+        let (found, needed) = (signed.len(), quorum(members.len()));
+        if found < needed {
+            let table: String = rows.iter().map(|row| format!("\n{row}")).collect();
+            return Err(Error::new(format_args!(
+                "only {found} nodes have signed, but the contract needs {needed}: start the nodes that are down, and try again{table}"
+            )));
+        }
+        Ok((calls::store(&claim, &self.committee, &signed), rows))
+    }
+
+    pub(crate) fn prove(
+        &mut self,
+        devnet: &mut Devnet,
+        cluster: &Cluster,
+        key: &str,
+    ) -> Result<Stored> {
+        let (call, nodes) = self.prepare(devnet, cluster, key)?;
+        let gas = devnet.call(OPERATOR, self.contract, &call)?.gas;
+        Ok(Stored {
+            key: key.to_owned(),
+            value: call.claim.exists.then_some(call.claim.value),
+            index: call.claim.index,
+            time_ms: call.claim.timeMs,
+            gas,
+            nodes,
+            status: self.status(),
+        })
+    }
+
+    fn status(&self) -> Status {
+        Status {
+            contract: self.contract,
+            cluster: format!("{:032x}", self.cluster),
+            epoch: self.committee.epoch,
+            members: self.committee.members.iter().map(Address::from).collect(),
+            quorum: quorum(self.committee.members.len()),
+            handover_gas: self.handover_gas.clone(),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Status {
+    contract: Address,
+    cluster: String,
+    epoch: u64,
+    members: Vec<Address>,
+    quorum: usize,
+    handover_gas: Vec<u64>,
+}
+
+impl Status {
+    fn write_summary(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let first = self.epoch + 1 - self.handover_gas.len() as u64;
+        for (epoch, gas) in (first..).zip(&self.handover_gas) {
+            writeln!(
+                out,
+                "The contract has accepted the handover to committee {epoch}, for {gas} gas."
+            )?;
+        }
+        let (contract, epoch, quorum, size) =
+            (self.contract, self.epoch, self.quorum, self.members.len());
+        writeln!(
+            out,
+            "The contract {contract} trusts committee {epoch}, and needs {quorum} of its {size} signatures."
+        )
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.write_summary(out)?;
+        self.members
+            .iter()
+            .try_for_each(|member| writeln!(out, "  {member}"))
+    }
+}
+
+#[derive(Serialize)]
+pub(crate) struct NodeRow {
+    node: u64,
+    addr: String,
+    signer: Option<Address>,
+    error: Option<String>,
+}
+
+impl fmt::Display for NodeRow {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(out, "  node {:<3} {:<21} ", self.node, self.addr)?;
+        match self.signer {
+            Some(signer) => write!(out, "signed as {signer}"),
+            None => write!(
+                out,
+                "no signature: {}",
+                self.error.as_deref().unwrap_or_default()
+            ),
+        }
+    }
+}
+
+#[derive(Serialize)]
+pub(crate) struct Stored {
+    key: String,
+    value: Option<Bytes>,
+    pub(crate) index: u64,
+    time_ms: u64,
+    pub(crate) gas: u64,
+    nodes: Vec<NodeRow>,
+    #[serde(flatten)]
+    status: Status,
+}
+
+impl fmt::Display for Stored {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.status.write_summary(out)?;
+        self.nodes
+            .iter()
+            .try_for_each(|node| writeln!(out, "{node}"))?;
+        let (key, index, gas) = (self.key.escape_debug(), self.index, self.gas);
+        let fact = match &self.value {
+            Some(value) => format!("had the value \"{}\"", value.escape_ascii()),
+            None => "did not exist".to_owned(),
+        };
+        writeln!(out, "Stored for {gas} gas: {key} {fact} at index {index}.")
+    }
+}

@@ -1,0 +1,139 @@
+//! Requests to the nodes of a cluster, over the Redis protocol.
+
+use std::thread;
+use std::time::Duration;
+
+use attestation::{Claim, Committee, Handover, Signature};
+use devnet::{Error, Result};
+use secrets::Secret;
+use wire::{Client, Reply};
+
+/// Longer than the time after which a node gives up a request.
+const TIMEOUT: Duration = Duration::from_secs(12);
+/// Maximum number of nodes that are asked for a signature.
+const MAX_NODES: usize = 64;
+
+/// A cluster, which is reached through one of its nodes.
+#[derive(Debug)]
+pub struct Cluster {
+    /// The node's address for Redis clients, as `host:port`.
+    pub node: String,
+    /// The password for Redis clients, if the nodes have one.
+    pub password: Option<Secret>,
+}
+
+/// A node's answer to the request for its signature.
+#[derive(Debug)]
+pub struct Answer {
+    /// The node's number.
+    pub node: u64,
+    /// The node's address for Redis clients.
+    pub addr: String,
+    /// The signature, which nobody has checked yet, or the reason why there is none.
+    pub signature: Result<Signature>,
+}
+
+impl Cluster {
+    /// Returns the id of the cluster, and its current committee.
+    ///
+    /// # Errors
+    ///
+    /// If the node cannot be reached, or refuses the request. This holds for all methods.
+    pub fn committee(&self) -> Result<(u128, Committee)> {
+        self.ask(
+            &self.node,
+            &[b"ATTEST", b"COMMITTEE"],
+            Committee::from_reply,
+        )
+    }
+
+    /// Returns the handover that the committee with this epoch has signed, if there is one.
+    pub fn handover(&self, epoch: u64) -> Result<Option<Handover>> {
+        let request: [&[u8]; 3] = [b"ATTEST", b"HANDOVER", &epoch.to_string().into_bytes()];
+        self.ask(&self.node, &request, |reply| match reply {
+            Reply::NullArray => Some(None),
+            reply => Handover::from_reply(reply).map(Some),
+        })
+    }
+
+    /// Lets all nodes read a key at a new log entry.
+    pub fn claim(&self, key: &[u8]) -> Result<Claim> {
+        self.ask(&self.node, &[b"ATTEST", b"GET", key], |reply| {
+            Claim::from_reply(key.to_vec().into(), reply)
+        })
+    }
+
+    /// Asks all nodes at the same time for their signatures of a claim. Returns the answers in the order of the nodes' numbers.
+    pub fn signatures(&self, claim: &Claim) -> Result<Vec<Answer>> {
+        let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], nodes)?;
+        nodes.sort();
+        let request: &[&[u8]] = &[b"ATTEST", b"SIGN", &claim.index.to_string().into_bytes()];
+        let answer = |(node, addr): (u64, String)| Answer {
+            node,
+            signature: self.ask(&addr, request, Signature::from_reply),
+            addr,
+        };
+        Ok(thread::scope(|scope| {
+            let asking: Vec<_> = nodes
+                .into_iter()
+                .map(|node| scope.spawn(move || answer(node)))
+                .collect();
+            asking
+                .into_iter()
+                .filter_map(|thread| thread.join().ok())
+                .collect()
+        }))
+    }
+
+    /// Sends one request to the node at `addr`. `read` returns `None` if the reply has the wrong form.
+    pub(crate) fn ask<T>(
+        &self,
+        addr: &str,
+        request: &[&[u8]],
+        read: impl FnOnce(&Reply) -> Option<T>,
+    ) -> Result<T> {
+        let failed =
+            |problem: &dyn std::fmt::Display| Error::new(format_args!("{addr}: {problem}"));
+        let mut client = Client::connect(addr, TIMEOUT).map_err(|error| failed(&error))?;
+        let mut call = |request: &[&[u8]]| match client.call(request) {
+            Ok(Reply::Error(message)) if message.starts_with("NOAUTH") => {
+                Err(failed(&"the node needs a password: pass --password-file"))
+            }
+            // The message of a dishonest node must not control the terminal.
+            Ok(Reply::Error(message)) => Err(failed(
+                &message
+                    .trim_start_matches("ERR ")
+                    .replace(char::is_control, " "),
+            )),
+            Ok(reply) => Ok(reply),
+            Err(error) => Err(failed(&format_args!(
+                "{error}; --node must be the --addr of a kvs-node without --client-tls-cert"
+            ))),
+        };
+        if let Some(password) = &self.password {
+            call(&[b"AUTH", password.as_bytes()])?;
+        }
+        read(&call(request)?).ok_or_else(|| failed(&"the reply is not that of a kvs-node"))
+    }
+}
+
+/// Reads numbers and addresses from the reply to CLUSTER NODES, whose lines begin with `number host:port@port`.
+fn nodes(reply: &Reply) -> Option<Vec<(u64, String)>> {
+    let Reply::Bulk(text) = reply else {
+        return None;
+    };
+    let node = |line: &str| {
+        let (number, addr) = line.split_once('@')?.0.split_once(' ')?;
+        let is_printable = addr.bytes().all(|byte| byte.is_ascii_graphic());
+        Some((
+            number.parse().ok().filter(|_| is_printable)?,
+            addr.to_owned(),
+        ))
+    };
+    str::from_utf8(text)
+        .ok()?
+        .lines()
+        .take(MAX_NODES)
+        .map(node)
+        .collect()
+}
