@@ -13,7 +13,7 @@ contract Pass {
     /// The age must be at most 65, and the regions must be a set of at most 253 bits that is not empty.
     error InvalidPolicy();
 
-    event Entered(uint256 indexed pseudonym, address indexed account);
+    event Entered(uint256 pseudonym, address account);
 
     /// Days from 1 March 1900 to 1 January 1970.
     uint256 private constant UNIX_EPOCH = 25508;
@@ -44,18 +44,24 @@ contract Pass {
         accountOf[pseudonym] = msg.sender;
         emit Entered(pseudonym, msg.sender);
         list.requireValid(root);
-        uint256[] memory inputs = new uint256[](6);
-        inputs[0] = root;
-        inputs[1] = pseudonym;
-        inputs[2] = scope();
-        inputs[3] = bornUntil();
-        inputs[4] = regions;
-        inputs[5] = contextOf(msg.sender);
-        verifier.verify(proof, inputs);
+        // This is verifier.verify(proof, inputs) without the cost of an array: the arguments are two offsets, the inputs, and the proof.
+        uint256[10] memory head = [288, 64, 6, root, pseudonym, scope(), bornUntil(), regions, contextOf(msg.sender), proof.length];
+        (IVerifier target, uint256 selector) = (verifier, uint32(IVerifier.verify.selector));
+        assembly {
+            mstore(sub(head, 32), selector)
+            calldatacopy(add(head, 320), proof.offset, proof.length)
+            if staticcall(gas(), target, sub(head, 4), add(324, proof.length), 0, 0) { stop() }
+            returndatacopy(0, 0, returndatasize())
+            revert(0, returndatasize())
+        }
     }
 
-    function scope() public view returns (uint256) {
-        return uint256(keccak256(abi.encode(block.chainid, address(this)))) % GROUP_ORDER;
+    function scope() public view returns (uint256 result) {
+        assembly ("memory-safe") {
+            mstore(0, chainid())
+            mstore(32, address())
+            result := mod(keccak256(0, 64), GROUP_ORDER)
+        }
     }
 
     function contextOf(address sender) public pure returns (uint256) {

@@ -75,7 +75,7 @@ contract Vote {
     }
 
     event Created(Setup setup);
-    event Joined(uint8 number, uint256[2][] coefficients, uint256[] encryptedShares, bytes proof);
+    event Joined(uint8 number, uint256[2][] coefficients, uint256[] encryptedShares, uint256[2] signature, bytes proof);
     event Opened(uint256 end);
     event Cast(uint256 nullifier, uint256[8] ciphertexts, bytes proof);
     event Closed();
@@ -137,8 +137,14 @@ contract Vote {
     }
 
     /// Adds a trustee's polynomial. The proof shows that the trustee knows the first coefficient. Without it, the last trustee could
-    /// choose a point that cancels the keys of the others.
-    function join(bytes calldata proof, uint256 commitment, uint256[2][] calldata own, uint256[] calldata encryptedShares) external {
+    /// choose a point that cancels the keys of the others. The contract only publishes the signature: voters and trustees check it.
+    function join(
+        bytes calldata proof,
+        uint256 commitment,
+        uint256[2][] calldata own,
+        uint256[] memory encryptedShares,
+        uint256[2] memory signature
+    ) external {
         (uint8 number,) = advance(Step.Joined, 0);
         if (own.length != threshold || encryptedShares.length != trusteeCount) revert MalformedPoints();
         ++joined;
@@ -148,7 +154,7 @@ contract Vote {
             sum.add(BabyJubjub.point(own[i][0], own[i][1]));
             coefficients[i] = sum.coordinates();
         }
-        emit Joined(number, own, encryptedShares, proof);
+        emit Joined(number, own, encryptedShares, signature, proof);
         uint256[] memory words = new uint256[](11);
         words[0] = contextOf(number, Step.Joined);
         for (uint256 i = 0; i < 2; ++i) {
@@ -216,14 +222,14 @@ contract Vote {
         bytes32 keyHash;
         bytes32 totalsHash;
         bytes32 shareHash;
-        uint256[4] memory points;
+        uint256[4] calldata points;
         assembly ("memory-safe") {
             let first := add(words, 64)
             calldatacopy(first, values, 320)
             keyHash := keccak256(first, 64)
             totalsHash := keccak256(add(first, 64), 128)
-            points := add(first, 192)
-            shareHash := keccak256(points, 128)
+            shareHash := keccak256(add(first, 192), 128)
+            points := add(values, 192)
         }
         if (totalsHash != closedTotals) revert NotTheTotals();
         (uint8 number, bytes30 confirmedKey) = advance(Step.Shared, shareHash);
@@ -273,8 +279,7 @@ contract Vote {
         Trustee storage trustee = trustees[msg.sender];
         (number, previous) = (trustee.number, trustee.digest);
         if (uint256(trustee.step) + 1 != uint256(step)) revert NotTrusteesTurn();
-        trustee.step = step;
-        trustee.digest = bytes30(digest);
+        (trustee.step, trustee.digest) = (step, bytes30(digest));
     }
 
     function coefficient(uint256 index) private view returns (BabyJubjub.Point memory) {

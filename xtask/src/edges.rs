@@ -69,7 +69,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "devnet",
-        "storage storage-tikv secrets program proof smart-contracts",
+        "storage storage-tikv secrets command-line program proof smart-contracts",
     ),
     ("pages", "secrets command-line"),
     ("mixer", APPLICATION),

@@ -20,6 +20,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use sha3::{Digest, Keccak256};
 
+pub use replies::CommitteeStatus;
 pub use signature::{Signature, SigningKey};
 
 /// A Keccak-256 hash.

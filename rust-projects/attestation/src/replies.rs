@@ -36,23 +36,46 @@ impl Claim {
     }
 }
 
-impl Committee {
-    /// Returns the reply to `ATTEST COMMITTEE`: the id of the cluster, epoch, and members.
+/// The current committee of a cluster.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct CommitteeStatus {
+    /// The id of the cluster.
+    pub cluster: u128,
+    /// The committee.
+    pub committee: Committee,
+    /// True if the handover to the next committee still lacks signatures.
+    pub is_changing: bool,
+}
+
+impl CommitteeStatus {
+    /// Returns the reply to `ATTEST COMMITTEE`: the id of the cluster, epoch, members, and 1 if a handover is pending, else 0.
     #[must_use]
-    pub fn to_reply(&self, cluster: u128) -> Reply {
-        let cluster = bulk(&cluster.to_be_bytes());
-        Reply::Array(vec![cluster, integer(self.epoch), members(&self.members)])
+    pub fn to_reply(&self) -> Reply {
+        let Committee {
+            epoch,
+            members: all,
+        } = &self.committee;
+        let cluster = bulk(&self.cluster.to_be_bytes());
+        Reply::Array(vec![
+            cluster,
+            integer(*epoch),
+            members(all),
+            integer(self.is_changing.into()),
+        ])
     }
 
-    /// Reads the reply to `ATTEST COMMITTEE`, and returns the id of the cluster with the committee.
+    /// Reads the reply to `ATTEST COMMITTEE`.
     #[must_use]
-    pub fn from_reply(reply: &Reply) -> Option<(u128, Self)> {
-        let [cluster, epoch, members] = items(reply)? else {
+    pub fn from_reply(reply: &Reply) -> Option<Self> {
+        let [cluster, epoch, members, is_changing] = items(reply)? else {
             return None;
         };
         let (epoch, members) = (read_integer(epoch)?, read_members(members)?);
-        let cluster = u128::from_be_bytes(read_bytes(cluster)?);
-        Some((cluster, Self { epoch, members }))
+        Some(Self {
+            cluster: u128::from_be_bytes(read_bytes(cluster)?),
+            committee: Committee { epoch, members },
+            is_changing: read_integer(is_changing)? != 0,
+        })
     }
 }
 

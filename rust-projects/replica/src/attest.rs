@@ -18,7 +18,7 @@ use raft::{Configuration, Index, NodeId};
 use storage::{Batch, Reader};
 use wire::Reply;
 
-use crate::codec::{Decoder, Malformed, put_bytes, put_len};
+use crate::codec::{Decoder, Malformed, put_len, put_optional_bytes};
 use crate::machine::{Machine, MachineError, malformed};
 use crate::record::Request;
 
@@ -34,8 +34,10 @@ const KEPT_CLAIMS: usize = 16_384;
 pub enum AttestRequest {
     /// Creates a claim about this key. The reply is [`Claim::to_reply`].
     Claim(Bytes),
-    /// Stores the address of the sending server's key, unless the server already has one.
+    /// Says that the sending server can sign with the key at this address. A server can never register another key.
     Register(Address),
+    /// Says that the sending server cannot read its registered key.
+    KeyLost,
     /// Adds the sending server's signature to the handover from the committee with this epoch.
     Approve(u64, Signature),
 }
@@ -47,6 +49,7 @@ impl AttestRequest {
         let (name, argument) = match self {
             Self::Claim(key) => ("ATTEST CLAIM", key.clone()),
             Self::Register(address) => ("ATTEST REGISTER", address.to_vec().into()),
+            Self::KeyLost => ("ATTEST KEY LOST", Bytes::new()),
             Self::Approve(epoch, signature) => (
                 "ATTEST APPROVE",
                 [&epoch.to_le_bytes()[..], &signature.0].concat().into(),
@@ -65,6 +68,7 @@ impl AttestRequest {
         match &name[..] {
             b"ATTEST CLAIM" => Some(Self::Claim(argument.clone())),
             b"ATTEST REGISTER" => argument[..].try_into().ok().map(Self::Register),
+            b"ATTEST KEY LOST" => Some(Self::KeyLost),
             b"ATTEST APPROVE" => {
                 let (epoch, signature) = argument.split_first_chunk()?;
                 let signature = Signature(signature.try_into().ok()?);
@@ -82,6 +86,8 @@ pub struct Attestation {
     pub prefix: Option<Bytes>,
     /// The address of the key of each server that has registered one.
     pub signers: BTreeMap<NodeId, Address>,
+    /// The servers that cannot read their registered keys.
+    pub lost_keys: BTreeSet<NodeId>,
     /// The current committee. It has no members until all voters have registered.
     pub committee: Committee,
     /// The handover from the current committee, while it has too few signatures.
@@ -91,16 +97,20 @@ pub struct Attestation {
 }
 
 impl Attestation {
-    /// Returns whether a quorum of the committee, and of each committee that may follow it, would remain if the voters changed from `before`
-    /// to `after`.
-    pub(crate) fn survives(&self, before: &BTreeSet<NodeId>, after: &BTreeSet<NodeId>) -> bool {
-        let remaining = || after.iter().filter_map(|node| self.signers.get(node));
+    /// Returns whether the committee, and each committee that may follow it, could still sign after the removal of one of `voters` voters.
+    /// `responding` are the other voters that answer the leader.
+    pub(crate) fn survives_removal(&self, voters: usize, responding: &BTreeSet<NodeId>) -> bool {
+        let able = || {
+            responding
+                .difference(&self.lost_keys)
+                .filter_map(|node| self.signers.get(node))
+        };
         let pending = self.pending.iter().map(|handover| &handover.members);
         let mut committees = pending.chain([&self.committee.members]);
         self.prefix.is_none()
             || self.committee.members.is_empty()
-            || (after.len() >= quorum(before.len())
-                && committees.all(|members| has_quorum(members, remaining())))
+            || (able().count() >= quorum(voters)
+                && committees.all(|members| has_quorum(members, able())))
     }
 
     fn approve(&mut self, node: NodeId, epoch: u64, signature: Signature) {
@@ -120,6 +130,8 @@ impl Attestation {
         }
         self.signers
             .retain(|node, _| configuration.members().any(|member| member == *node));
+        self.lost_keys
+            .retain(|node| self.signers.contains_key(node));
         let needed = quorum(self.committee.members.len());
         if let Some(handover) = self
             .pending
@@ -132,7 +144,7 @@ impl Attestation {
         if !has_quorum(&self.committee.members, self.signers.values()) {
             // This committee can never sign again. Begin with a new one, which no contract knows.
             self.committee.members.clear();
-            (self.pending, self.handovers) = (None, BTreeMap::new());
+            self.pending = None;
         }
         let addresses = configuration
             .voters
@@ -161,15 +173,14 @@ impl Attestation {
 
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        put_len(&mut out, self.prefix.iter().len());
-        self.prefix
-            .iter()
-            .for_each(|prefix| put_bytes(&mut out, prefix));
+        put_optional_bytes(&mut out, self.prefix.as_deref());
         put_len(&mut out, self.signers.len());
         for (&node, address) in &self.signers {
             out.put_u64_le(node);
             out.put_slice(address);
         }
+        put_len(&mut out, self.lost_keys.len());
+        self.lost_keys.iter().for_each(|&node| out.put_u64_le(node));
         out.put_u64_le(self.committee.epoch);
         put_members(&mut out, &self.committee.members);
         put_len(&mut out, self.pending.iter().len());
@@ -187,8 +198,9 @@ impl Attestation {
     fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut decoder = Decoder(bytes);
         let state = Self {
-            prefix: decoder.many(Decoder::bytes)?.pop(),
+            prefix: decoder.optional_bytes()?,
             signers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, it.array()?)))?),
+            lost_keys: BTreeSet::from_iter(decoder.many(Decoder::u64)?),
             committee: Committee {
                 epoch: decoder.u64()?,
                 members: members(&mut decoder)?,
@@ -289,8 +301,13 @@ impl Machine {
             }
             AttestRequest::Claim(key) => return self.claim(key, index, reader),
             AttestRequest::Register(address) => self.change_attestation(batch, |state| {
-                state.signers.entry(node).or_insert(address);
+                if *state.signers.entry(node).or_insert(address) == address {
+                    state.lost_keys.remove(&node);
+                }
             }),
+            AttestRequest::KeyLost => {
+                self.change_attestation(batch, |state| state.lost_keys.extend([node]))
+            }
             AttestRequest::Approve(epoch, signature) => {
                 self.change_attestation(batch, |state| state.approve(node, epoch, signature));
             }

@@ -2,6 +2,7 @@
 //! its length. Decoding never panics, and never allocates more memory than the size of the input.
 
 use bytes::{Buf, BufMut, Bytes};
+use raft::Configuration;
 
 /// Error: the bytes are not valid in the format of this version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -50,6 +51,10 @@ impl Decoder {
         Ok(self.0.split_to(len))
     }
 
+    pub(crate) fn optional_bytes(&mut self) -> Result<Option<Bytes>> {
+        (self.u8()? != 0).then(|| self.bytes()).transpose()
+    }
+
     /// Decodes the number of items, and then each item with `item`.
     pub(crate) fn many<T>(&mut self, item: impl Fn(&mut Self) -> Result<T>) -> Result<Vec<T>> {
         let count = self.u32()?;
@@ -79,4 +84,34 @@ pub(crate) fn put_len(out: &mut impl BufMut, len: usize) {
     let len =
         u32::try_from(len).expect("requests are bounded far below 4 GiB before they get here");
     out.put_u32_le(len);
+}
+
+pub(crate) fn put_optional_bytes(out: &mut impl BufMut, bytes: Option<&[u8]>) {
+    out.put_u8(bytes.is_some().into());
+    bytes.into_iter().for_each(|bytes| put_bytes(out, bytes));
+}
+
+pub(crate) fn put_configuration(out: &mut Vec<u8>, configuration: &Configuration) {
+    let Configuration {
+        voters,
+        outgoing,
+        learners,
+        incoming_learners,
+    } = configuration;
+    for part in [voters, outgoing, learners, incoming_learners] {
+        put_len(out, part.len());
+        for &node in part {
+            out.put_u64_le(node);
+        }
+    }
+}
+
+pub(crate) fn configuration(decoder: &mut Decoder) -> Result<Configuration> {
+    let mut part = || Ok(decoder.many(Decoder::u64)?.into_iter().collect());
+    Ok(Configuration {
+        voters: part()?,
+        outgoing: part()?,
+        learners: part()?,
+        incoming_learners: part()?,
+    })
 }

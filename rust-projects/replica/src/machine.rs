@@ -22,7 +22,7 @@ use wire::Reply;
 use crate::attest::{AttestRequest, Attestation, MAX_ATTESTED_BYTES, RecentClaims};
 use crate::backlog;
 use crate::chain::chain;
-use crate::codec::{Decoder, Malformed, put_len};
+use crate::codec::{Decoder, Malformed, configuration, put_configuration};
 use crate::decide::{self, Bounds, Decided, Moment};
 use crate::record::{Body, Record, Request, RequestId};
 use crate::region::Region;
@@ -423,7 +423,10 @@ impl Machine {
                 }
                 self.own.noted = (index, self.own.hash);
             }
-            Body::Attest(prefix) => self.change_attestation(batch, |state| state.prefix = prefix),
+            Body::Attest(prefix, members) => {
+                self.own.configuration = members;
+                self.change_attestation(batch, |state| state.prefix = prefix);
+            }
             Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {
@@ -702,31 +705,6 @@ impl MachineMetadata {
         decoder.end()?;
         Ok(own)
     }
-}
-
-fn put_configuration(out: &mut Vec<u8>, configuration: &Configuration) {
-    let Configuration {
-        voters,
-        outgoing,
-        learners,
-        incoming_learners,
-    } = configuration;
-    for part in [voters, outgoing, learners, incoming_learners] {
-        put_len(out, part.len());
-        for &node in part {
-            out.put_u64_le(node);
-        }
-    }
-}
-
-fn configuration(decoder: &mut Decoder) -> Result<Configuration, Malformed> {
-    let mut part = || Ok(decoder.many(Decoder::u64)?.into_iter().collect());
-    Ok(Configuration {
-        voters: part()?,
-        outgoing: part()?,
-        learners: part()?,
-        incoming_learners: part()?,
-    })
 }
 
 #[cfg(test)]

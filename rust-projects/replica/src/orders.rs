@@ -83,7 +83,7 @@ pub enum MembershipError {
     },
     /// After the removal of this voter, too few members of the signing committee would be left to hand over to the next committee.
     #[error(
-        "without node {0}, too few nodes could sign for light clients; promote the replacement first. To remove the node anyway, run `kvs-admin cluster attest --off`: the light clients may then stop for good"
+        "without node {0}, too few nodes could sign for light clients. First promote the replacement, and start or remove the nodes that are down or have lost their SIGNING_KEY. To remove the node anyway, run `kvs-admin cluster attest --off`: the light clients may then stop for good"
     )]
     NeededToSign(NodeId),
     /// The command needs a newer cluster version.
@@ -198,7 +198,8 @@ impl Replica {
             self.decline(client, MembershipError::NeedsVersion(Version::V0_2));
             return Ok(());
         }
-        match self.propose_records(vec![Body::Attest(prefix)])? {
+        let members = self.core.configuration().1.clone();
+        match self.propose_records(vec![Body::Attest(prefix, members)])? {
             Ok(id) => self.wait_for(client, Goal::Applied(id), self.settings.give_up),
             Err(why) => self.refuse(client, why),
         }
@@ -268,9 +269,14 @@ impl Replica {
         Ok(Input::Change { voters, learners })
     }
 
-    /// Returns an error if fewer than a majority of `voters`, the voters after a change, respond to the leader and have nearly all of its log. Without
-    /// such a majority, no further entry could be committed, not even one that undoes the change. Only answers to heartbeats after `round` count.
-    fn check_majority(&self, voters: &BTreeSet<NodeId>, round: u64) -> Result<(), MembershipError> {
+    /// Returns those of `voters`, the voters after a change, that respond to the leader and have nearly all of its log. Only answers to
+    /// heartbeats after `round` count. Returns an error if they are not a majority: then no further entry could be committed, not even one
+    /// that undoes the change.
+    fn check_majority(
+        &self,
+        voters: &BTreeSet<NodeId>,
+        round: u64,
+    ) -> Result<BTreeSet<NodeId>, MembershipError> {
         let peers = self.core.progress();
         let responding: BTreeSet<_> = peers
             .filter(|peer| {
@@ -281,7 +287,7 @@ impl Replica {
             .filter(|node| voters.contains(node))
             .collect();
         if responding.len() > voters.len() / 2 {
-            return Ok(());
+            return Ok(responding);
         }
         Err(MembershipError::NoMajority {
             voters: voters.len(),
@@ -312,11 +318,11 @@ impl Replica {
             if voters.is_empty() {
                 return Err(MembershipError::OnlyVoter(node));
             }
-            self.check_majority(&voters, round)?;
+            let responding = self.check_majority(&voters, round)?;
             if !self
                 .machine
                 .attestation()
-                .survives(&self.members().0, &voters)
+                .survives_removal(voters.len() + 1, &responding)
             {
                 return Err(MembershipError::NeededToSign(node));
             }

@@ -5,11 +5,13 @@ use std::ops::Bound;
 use bytes::{BufMut, Bytes};
 use commands::Version;
 use commands::eviction::Eviction;
-use raft::{Index, NodeId};
+use raft::{Configuration, Index, NodeId};
 use storage::{Batch, KeyRange, Op};
 
 use crate::changes::Changes;
-use crate::codec::{Decoder, Malformed, put_bytes, put_len};
+use crate::codec::{
+    Decoder, Malformed, configuration, put_bytes, put_configuration, put_len, put_optional_bytes,
+};
 use crate::job::Executed;
 use crate::region::Epoch;
 use crate::registry::Member;
@@ -66,8 +68,9 @@ pub(crate) enum Body {
     Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
-    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2.
-    Attest(Option<Bytes>),
+    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The committee depends on the members, so the entry
+    /// repeats them: a server that joins later does not find the initial members in the log.
+    Attest(Option<Bytes>, Configuration),
 }
 
 const ADVANCE: u8 = 0;
@@ -79,8 +82,7 @@ const UPGRADE: u8 = 5;
 const CLOCK_OFFSET: u8 = 6;
 const EXECUTED: u8 = 8;
 const EVICT: u8 = 11;
-const ATTEST_ON: u8 = 12;
-const ATTEST_OFF: u8 = 13;
+const ATTEST: u8 = 12;
 
 const PUT: u8 = 0;
 const DELETE: u8 = 1;
@@ -128,11 +130,11 @@ impl Record {
                 }
             }
             Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
-            Body::Attest(Some(prefix)) => {
-                out.put_u8(ATTEST_ON);
-                put_bytes(&mut out, prefix);
+            Body::Attest(prefix, members) => {
+                out.put_u8(ATTEST);
+                put_optional_bytes(&mut out, prefix.as_deref());
+                put_configuration(&mut out, members);
             }
-            Body::Attest(None) => out.put_u8(ATTEST_OFF),
         }
         out.into()
     }
@@ -156,8 +158,7 @@ impl Record {
                 victims: decoder.many(Decoder::bytes)?,
             }),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
-            ATTEST_ON => Body::Attest(Some(decoder.bytes()?)),
-            ATTEST_OFF => Body::Attest(None),
+            ATTEST => Body::Attest(decoder.optional_bytes()?, configuration(&mut decoder)?),
             _ => return Err(Malformed),
         };
         decoder.end()?;
@@ -340,7 +341,8 @@ mod tests {
         let argument = prop::collection::vec(any::<u8>(), 0..9).prop_map(Bytes::from);
         let command = prop::collection::vec(argument.clone(), 0..4);
         prop_oneof![
-            prop::option::of(argument).prop_map(Body::Attest),
+            prop::option::of(argument)
+                .prop_map(|prefix| Body::Attest(prefix, Configuration::of_voters([1, 2]))),
             Just(Body::Advance),
             (command.clone(), any::<bool>())
                 .prop_map(|(victims, is_full)| Body::Evict(Eviction { victims, is_full })),

@@ -48,7 +48,7 @@ contract Verifier1 {
     uint256 private constant IC1_Y = 0x6f4c81720417011e5d072f78e2a5d3523adeda7deb63f33f733a1a38eb65d759;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0) external view {
+    function verify(uint256[8] calldata proof, uint256 input0) public view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -100,15 +100,13 @@ contract Verifier1 {
     /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
         if (proof.length != 0x100 || publicInputs.length != 1) revert WrongLength();
-        bytes4 selector = bytes4(keccak256("verify(uint256[8],uint256)"));
+        uint256[8] calldata points;
+        uint256[1] calldata inputs;
         assembly {
-            mstore(0, selector)
-            calldatacopy(4, proof.offset, 0x100)
-            calldatacopy(0x104, publicInputs.offset, mul(0x20, 1))
-            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, 1)), 0, 0) { return(0, 0) }
-            returndatacopy(0, 0, returndatasize())
-            revert(0, returndatasize())
+            points := proof.offset
+            inputs := publicInputs.offset
         }
+        verify(points, inputs[0]);
     }
 
     /// Returns the number of public inputs.

@@ -52,7 +52,7 @@ contract Verifier3 {
     uint256 private constant IC3_Y = 0x777b07829a92c4c04f76b717d27758fec27d0aa536f5093585080fa85602d92b;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2) external view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2) public view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -116,15 +116,13 @@ contract Verifier3 {
     /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
         if (proof.length != 0x100 || publicInputs.length != 3) revert WrongLength();
-        bytes4 selector = bytes4(keccak256("verify(uint256[8],uint256,uint256,uint256)"));
+        uint256[8] calldata points;
+        uint256[3] calldata inputs;
         assembly {
-            mstore(0, selector)
-            calldatacopy(4, proof.offset, 0x100)
-            calldatacopy(0x104, publicInputs.offset, mul(0x20, 3))
-            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, 3)), 0, 0) { return(0, 0) }
-            returndatacopy(0, 0, returndatasize())
-            revert(0, returndatasize())
+            points := proof.offset
+            inputs := publicInputs.offset
         }
+        verify(points, inputs[0], inputs[1], inputs[2]);
     }
 
     /// Returns the number of public inputs.

@@ -56,7 +56,7 @@ contract Verifier5 {
     uint256 private constant IC5_Y = 0x20dd724b5d3c85e57791b9f3d62be670cf994bff72aabe2094966d59a7c89553;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4) external view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4) public view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -132,15 +132,13 @@ contract Verifier5 {
     /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
         if (proof.length != 0x100 || publicInputs.length != 5) revert WrongLength();
-        bytes4 selector = bytes4(keccak256("verify(uint256[8],uint256,uint256,uint256,uint256,uint256)"));
+        uint256[8] calldata points;
+        uint256[5] calldata inputs;
         assembly {
-            mstore(0, selector)
-            calldatacopy(4, proof.offset, 0x100)
-            calldatacopy(0x104, publicInputs.offset, mul(0x20, 5))
-            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, 5)), 0, 0) { return(0, 0) }
-            returndatacopy(0, 0, returndatasize())
-            revert(0, returndatasize())
+            points := proof.offset
+            inputs := publicInputs.offset
         }
+        verify(points, inputs[0], inputs[1], inputs[2], inputs[3], inputs[4]);
     }
 
     /// Returns the number of public inputs.

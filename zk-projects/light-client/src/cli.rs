@@ -103,8 +103,15 @@ impl Application for App {
             }),
             Command::Follow(place) => place.run(checked_keys, |devnet, cluster| {
                 let mut client = LightClient::open(devnet, cluster)?;
-                client.follow(devnet, cluster, cluster.committee()?.1.epoch)?;
-                Report::new(&client.status())
+                let current = cluster.settled_committee()?;
+                client.follow(devnet, cluster, current.committee.epoch)?;
+                match current.is_changing {
+                    false => Report::new(&client.status()),
+                    true => Err(Error::new(format_args!(
+                        "{}The next handover still lacks signatures: start the nodes that are down, and try again",
+                        client.status()
+                    ))),
+                }
             }),
             Command::Prove { place, key } => place.run(checked_keys, |devnet, cluster| {
                 Report::new(&LightClient::open(devnet, cluster)?.prove(devnet, cluster, &key)?)
@@ -138,11 +145,11 @@ impl LightClient {
                 "this directory already has a light client: choose another directory with --dir",
             ));
         }
-        let (id, committee) = cluster.committee()?;
+        let first = cluster.settled_committee()?;
         devnet.deploy(
             NAME,
             &LIGHT_CLIENT.creation_code(),
-            &calls::creation(id, &committee),
+            &calls::creation(first.cluster, &first.committee),
         )?;
         Self::open(devnet, cluster)
     }
@@ -162,7 +169,7 @@ impl LightClient {
             committee: calls::current_committee(chain, contract).ok_or_else(missing)?,
             handover_gas: Vec::new(),
         };
-        match cluster.committee()?.0 == client.cluster {
+        match cluster.committee()?.cluster == client.cluster {
             true => Ok(client),
             false => Err(Error::new(format_args!(
                 "{node} does not belong to the contract's cluster {:032x}: check --node. A restored cluster needs a new contract",

@@ -1,15 +1,17 @@
 //! Requests to the nodes of a cluster, over the Redis protocol.
 
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use attestation::{Claim, Committee, Handover, Signature};
+use attestation::{Claim, CommitteeStatus, Handover, Signature};
 use devnet::{Error, Result};
 use secrets::Secret;
 use wire::{Client, Reply};
 
 /// Longer than the time after which a node gives up a request.
 const TIMEOUT: Duration = Duration::from_secs(12);
+/// Time after which a pending handover counts as stuck.
+const HANDOVER_TIME: Duration = Duration::from_secs(10);
 /// Maximum number of nodes that are asked for a signature.
 const MAX_NODES: usize = 64;
 
@@ -34,17 +36,29 @@ pub struct Answer {
 }
 
 impl Cluster {
-    /// Returns the id of the cluster, and its current committee.
+    /// Returns the current committee.
     ///
     /// # Errors
     ///
     /// If the node cannot be reached, or refuses the request. This holds for all methods.
-    pub fn committee(&self) -> Result<(u128, Committee)> {
+    pub fn committee(&self) -> Result<CommitteeStatus> {
         self.ask(
             &self.node,
             &[b"ATTEST", b"COMMITTEE"],
-            Committee::from_reply,
+            CommitteeStatus::from_reply,
         )
+    }
+
+    /// Like [`Self::committee`], but waits some seconds for a pending handover.
+    pub fn settled_committee(&self) -> Result<CommitteeStatus> {
+        let began = Instant::now();
+        loop {
+            let status = self.committee()?;
+            if !status.is_changing || began.elapsed() > HANDOVER_TIME {
+                return Ok(status);
+            }
+            thread::sleep(Duration::from_millis(50));
+        }
     }
 
     /// Returns the handover that the committee with this epoch has signed, if there is one.

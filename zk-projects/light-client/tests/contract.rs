@@ -240,7 +240,7 @@ fn root_in_the_cluster_becomes_the_root_of_a_list() {
 #[test]
 fn gas_is_that_of_the_readme() {
     let readme = include_str!("../README.md");
-    for (nodes, bytes) in [(3, 32), (5, 32), (7, 32), (5, 1024)] {
+    let rows = [(3, 32), (5, 32), (7, 32), (5, 1024)].map(|(nodes, bytes)| {
         let mut it = Fixture::new(nodes);
         let store = it
             .send(&it.signed(&claim(5_000_000, Some(&vec![b'x'; bytes])), 0..nodes))
@@ -248,10 +248,14 @@ fn gas_is_that_of_the_readme() {
         let follow = it.send(&it.handover(0..nodes + 1, 0..nodes)).unwrap();
         let [store, follow] =
             [store, follow].map(|gas| format!("{},{:03}", gas / 1000, gas % 1000));
-        let row = format!(
-            "| {} of {nodes} | {bytes} | {store} | {follow} |",
+        format!(
+            "| {} of {nodes} | {bytes} | {store} | {follow} |\n",
             quorum(nodes.into())
-        );
-        assert!(readme.contains(&row), "README.md lacks the row {row}");
-    }
+        )
+    });
+    assert!(
+        readme.contains(&rows.concat()),
+        "README.md must contain\n{}",
+        rows.concat()
+    );
 }

@@ -58,6 +58,12 @@ impl History {
         let warning = before.filter(|before| *before != after).map(|before| {
             format!("This site already knows that you are {before}. If you agree, it knows that you are {after}.")
         });
+        let is_damaged = before.is_none() && !stored.is_empty();
+        let warning = warning.or_else(|| {
+            is_damaged.then(|| {
+                "The wallet cannot read what this site already knows about you.".to_owned()
+            })
+        });
         Disclosure {
             is_known: before.is_some(),
             warning,

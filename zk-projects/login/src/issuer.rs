@@ -106,7 +106,12 @@ impl Issuer {
             .append(Tree::from_bytes(TREE, list)?.all_leaves())
             .ok()?;
         let holders: Vec<Fr> = holders.chunks(32).map(read_number).collect::<Option<_>>()?;
-        let fits = computed.root() == root && holders.len() as u64 == computed.leaves();
+        let is_zero = |number: &Fr| *number == Fr::ZERO;
+        let fits = computed.root() == root
+            && holders
+                .iter()
+                .map(is_zero)
+                .eq(computed.all_leaves().iter().map(is_zero));
         fits.then_some(Self {
             list: computed,
             holders,

@@ -144,6 +144,20 @@ impl Ledger {
         self.waiting().iter().map(order)
     }
 
+    /// Returns whether an account has received ether since its last forced exit. Waiting requests count as done. If it has not, it is empty,
+    /// and its owner cannot have signed a transfer that is still valid.
+    #[must_use]
+    pub fn is_funded_since_exit(&self, account: u16) -> bool {
+        let waiting = self
+            .waiting()
+            .iter()
+            .map(|request| Operation::of_word(request.operation));
+        let newest_first = self.batches.iter().flatten().copied().chain(waiting).rev();
+        let mut since_exit =
+            newest_first.take_while(|it| !(it.is_forced_exit() && it.from == account));
+        since_exit.any(|operation| operation.to == account)
+    }
+
     /// Returns the number of each account from 1 on, with the request that opens it. The last ones may still be waiting.
     pub fn openings(&self) -> impl Iterator<Item = (u16, &Request)> {
         self.requests.iter().filter_map(|request| {

@@ -9,6 +9,9 @@
 //! All numbers are big-endian. The store may be lost, or belong to an attacker: the accounts are compared with the contract's root and
 //! rebuilt from the chain, and each transfer is verified. An attacker can hide or delay transfers that no batch contains yet.
 
+use std::collections::HashMap;
+use std::time::{Duration, Instant};
+
 use ark_bn254::Fr;
 use gadgets::babyjubjub::eddsa::Signature;
 use gadgets::encoding::{number_bytes, read_number};
@@ -18,20 +21,29 @@ use zk_store::Transaction;
 use crate::ledger::{Ledger, MissingData};
 use crate::operation::{Operation, Order, Transfer};
 use crate::state::{Accounts, OperationError, State};
-use crate::step::{Account, TREE};
+use crate::step::Account;
 
 /// Maximum number of changes in one transaction, which then stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;
-/// Maximum number of pending transfers that a plan looks at. It limits the time for which a full store keeps the operator busy.
-pub const MAX_PENDING: usize = 1_024;
+/// Maximum number of pending transfers that a plan reads, and that it verifies. They limit the time that a full store costs.
+const MAX_READ: usize = 1 << 16;
+const MAX_VERIFIED: usize = 1_024;
+/// Maximum length of a key without its prefix, in bytes.
+const MAX_KEY_BYTES: usize = 32;
+/// A scan may take this long, and a further [`TIME_PER_ENTRY`] for each entry. The directory is locked meanwhile, so users cannot leave.
+const SCAN_TIME: Duration = Duration::from_secs(5);
+const TIME_PER_ENTRY: Duration = Duration::from_micros(200);
 /// Length of the first two fields of a stored transfer, in bytes.
 const AMOUNT_AND_RECEIVER: usize = 18;
+/// Length of the first two fields of its key, in bytes.
+const SENDER_AND_NONCE: usize = 10;
 
 /// The accounts and the pending transfers of one rollup, in a storage engine.
 #[derive(Debug)]
 pub struct Store<E> {
     engine: E,
     domain: Fr,
+    clock: fn() -> Instant,
 }
 
 /// An error from [`Store`].
@@ -43,6 +55,12 @@ pub enum OperatorError {
     /// Neither the store nor the chain has the accounts of the contract's root.
     #[error(transparent)]
     MissingData(#[from] MissingData),
+    /// The engine has exceeded the time limit of a scan.
+    #[error("the store answers too slowly")]
+    TooSlow,
+    /// The engine has returned a key that is too long.
+    #[error("the store contains a key that the rollup has not written")]
+    ForeignKey,
 }
 
 /// The work that waits for the operator.
@@ -54,6 +72,8 @@ pub struct Plan {
     pub orders: Vec<Order>,
     /// The accounts after all orders.
     pub outcome: Accounts,
+    /// The senders of the further pending transfers, which a later plan will verify.
+    pub postponed: Vec<u16>,
 }
 
 impl Plan {
@@ -76,6 +96,7 @@ impl Plan {
             state,
             orders,
             outcome,
+            postponed: Vec::new(),
         })
     }
 
@@ -94,7 +115,14 @@ impl<E: Engine> Store<E> {
         Self {
             engine,
             domain: ledger.domain,
+            clock: Instant::now,
         }
+    }
+
+    /// Replaces the clock for time limits.
+    #[must_use]
+    pub fn with_clock(self, clock: fn() -> Instant) -> Self {
+        Self { clock, ..self }
     }
 
     /// Stores a transfer for a later batch. It replaces a transfer with the same sender and nonce.
@@ -117,9 +145,11 @@ impl<E: Engine> Store<E> {
     ///
     /// # Errors
     ///
-    /// If the engine fails.
-    pub fn transfers(&self) -> storage::Result<Vec<Transfer>> {
-        let entries = self.scan("signed", usize::MAX, read_transfer)?;
+    /// [`OperatorError`].
+    pub fn transfers(&self) -> Result<Vec<Transfer>, OperatorError> {
+        let entries = self.scan("signed", usize::MAX, |key, value| {
+            read_transfer(key.get(..SENDER_AND_NONCE)?, value)
+        })?;
         Ok(entries
             .into_iter()
             .filter_map(|(_, transfer)| transfer)
@@ -151,15 +181,20 @@ impl<E: Engine> Store<E> {
             state,
             mut orders,
             mut outcome,
+            ..
         } = Plan::of_queue(self.state(ledger)?, ledger)?;
-        let mut pending = self.scan("pending", MAX_PENDING, read_transfer)?;
-        // The senders take turns, so that one of them cannot fill every batch.
-        let turn = |transfer: Transfer| {
-            transfer
-                .nonce
-                .checked_sub(outcome.get(transfer.operation.from).ok()?.nonce)
+        let mut pending = self.scan("pending", MAX_READ, read_transfer)?;
+        // The senders take turns. In each turn, the sender whose last transfer is the oldest comes first.
+        let senders = ledger.operations().map(|(operation, _)| operation.from);
+        let last_served: HashMap<u16, usize> = senders.zip(0..).collect();
+        let turn = |Transfer {
+                        operation, nonce, ..
+                    }| {
+            let turn = nonce.checked_sub(outcome.get(operation.from).ok()?.nonce)?;
+            Some((turn, last_served.get(&operation.from).copied()))
         };
         pending.sort_by_key(|(_, transfer)| transfer.and_then(turn));
+        let postponed = pending.split_off(pending.len().min(MAX_VERIFIED));
         // A transfer may need the ether of one that comes later in the list, so repeat until none can be applied.
         loop {
             let before = orders.len();
@@ -183,16 +218,20 @@ impl<E: Engine> Store<E> {
             }
         }
         self.write(pending.into_iter().map(|(key, _)| (key, None)).collect())?;
+        let postponed = postponed
+            .into_iter()
+            .filter_map(|(_, transfer)| Some(transfer?.operation.from));
         Ok(Plan {
             state,
             orders,
             outcome,
+            postponed: postponed.collect(),
         })
     }
 
     /// Returns the state at the contract's root: from the store, or else from the chain.
     fn state(&self, ledger: &Ledger) -> Result<State, OperatorError> {
-        let stored = self.scan("account", TREE.capacity() as usize, |_, value| {
+        let stored = self.scan("account", ledger.openings().count() + 1, |_, value| {
             read_account(value)
         })?;
         let accounts = stored.iter().map_while(|(_, account)| *account);
@@ -243,13 +282,21 @@ impl<E: Engine> Store<E> {
         kind: &str,
         limit: usize,
         read: fn(&[u8], &[u8]) -> T,
-    ) -> storage::Result<Vec<(Vec<u8>, T)>> {
+    ) -> Result<Vec<(Vec<u8>, T)>, OperatorError> {
+        let mut deadline = (self.clock)() + SCAN_TIME;
         let prefix = self.prefix(kind);
         let entries = self
             .engine
             .scan(&KeyRange::prefix(&prefix), Direction::Forward);
         let entries = entries.take(limit).map(|entry| {
             let (key, value) = entry?;
+            deadline += TIME_PER_ENTRY;
+            if (self.clock)() > deadline {
+                return Err(OperatorError::TooSlow);
+            }
+            if key.len() > prefix.len() + MAX_KEY_BYTES {
+                return Err(OperatorError::ForeignKey);
+            }
             Ok((
                 key.to_vec(),
                 read(key.get(prefix.len()..).unwrap_or_default(), &value),
@@ -302,7 +349,7 @@ fn read_transfer(mut key: &[u8], mut value: &[u8]) -> Option<Transfer> {
     let r = [take_number(&mut value)?, take_number(&mut value)?];
     Some(Transfer {
         operation,
-        nonce: u64::from_be_bytes(take(&mut key)?),
+        nonce: u64::from_be_bytes(key.try_into().ok()?),
         signature: Signature {
             r,
             s: take_number(&mut value)?,

@@ -76,6 +76,7 @@ impl Accounts {
                 if transfer.operation.amount > sender.balance {
                     return Err(OperationError::Balance);
                 }
+                self.get(transfer.operation.to)?;
                 let message = transfer.operation.message(transfer.nonce, domain);
                 let has_flags = transfer.operation.queued || transfer.operation.opens;
                 if has_flags || !eddsa::verify(sender.key, message, &transfer.signature) {

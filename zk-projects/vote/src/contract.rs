@@ -9,7 +9,7 @@ use smart_contracts::chain::Chain;
 use smart_contracts::words::{number, word};
 
 use crate::record::{Cast, Proved, Record, Share};
-use crate::trustee::{Committee, Dealing};
+use crate::trustee::Dealing;
 use crate::{ballot, decryption};
 
 /// The state of a vote, from the events of its contract.
@@ -45,6 +45,11 @@ impl Published {
             root: number(setup.root),
             voters: setup.voters,
             threshold: setup.threshold,
+            trustees: setup
+                .encryptionKeys
+                .iter()
+                .map(|key| key.map(number))
+                .collect(),
             dealings: joined.into_iter().map(dealing).collect(),
             ballots: chain.events_of(contract).map(ballot).collect(),
             shares: shared.into_iter().map(share).collect(),
@@ -58,21 +63,6 @@ impl Published {
             end: opened.map(|event| event.end.saturating_to()),
             is_closed: closed.is_some(),
         })
-    }
-
-    /// Returns the trustees' public values.
-    #[must_use]
-    pub fn committee(&self) -> Committee {
-        Committee {
-            scope: self.record.scope(),
-            threshold: self.setup.threshold,
-            encryption_keys: self
-                .setup
-                .encryptionKeys
-                .iter()
-                .map(|key| key.map(number))
-                .collect(),
-        }
     }
 
     /// Returns the dealings of the trustees that have joined.
@@ -108,6 +98,7 @@ fn dealing(event: Vote::Joined) -> Proved<Dealing> {
             .map(|point| point.map(number))
             .collect(),
         encrypted_shares: event.encryptedShares.into_iter().map(number).collect(),
+        signature: event.signature.map(number),
     };
     Proved {
         values,
@@ -156,6 +147,7 @@ pub fn join_call(dealing: &Dealing, public: Payload, proof: Bytes) -> Vote::join
             .map(|point| point.map(word))
             .collect(),
         encryptedShares: dealing.encrypted_shares.iter().copied().map(word).collect(),
+        signature: dealing.signature.map(word),
     }
 }
 

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ballot::{Rules, max_voters};
 use crate::decryption::{self, Step};
-use crate::trustee::{Dealing, interpolate};
+use crate::trustee::{Committee, Dealing, interpolate};
 
 /// All that the contract of a vote has published.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -36,6 +36,9 @@ pub struct Record {
     pub voters: u32,
     /// Number of trustees that can decrypt together.
     pub threshold: u8,
+    /// The public key of each trustee, in the order of their numbers.
+    #[serde(with = "proof::field_text")]
+    pub trustees: Vec<[Fr; 2]>,
     /// The dealing of each trustee, in the order of their numbers.
     pub dealings: Vec<Proved<Dealing>>,
     /// The ballots in the order in which they were cast.
@@ -86,7 +89,9 @@ pub enum AuditError {
     #[error("the numbers of options, voters, ballots or trustees are impossible")]
     Setup,
     /// The dealing of the trustee with this number is invalid.
-    #[error("the key of trustee {0} is invalid")]
+    #[error(
+        "the part of the key in the name of trustee {0} is invalid, or is not from this trustee"
+    )]
     Dealing(u8),
     /// The ballot with this number, from 1, is invalid or repeated.
     #[error("ballot {0} is invalid, or is the second one of its voter")]
@@ -114,6 +119,16 @@ impl Record {
         context::hash(&[chain, abi_encode_address(self.contract), subject])
     }
 
+    /// Returns the trustees' public values.
+    #[must_use]
+    pub fn committee(&self) -> Committee {
+        Committee {
+            scope: self.scope(),
+            threshold: self.threshold,
+            encryption_keys: self.trustees.clone(),
+        }
+    }
+
     /// Returns the values that each ballot must have.
     ///
     /// # Errors
@@ -124,6 +139,7 @@ impl Record {
         let is_possible = u64::from(self.voters) <= most
             && self.ballots.len() <= self.voters as usize
             && (1..=self.dealings.len()).contains(&self.threshold.into())
+            && self.dealings.len() == self.trustees.len()
             && self.dealings.len() <= 16;
         if !is_possible {
             return Err(AuditError::Setup);
@@ -197,19 +213,35 @@ impl Record {
         Ok(counts)
     }
 
-    /// Verifies all proofs, adds the ballots again, and compares their decryption with the counts.
+    /// Checks that the named trustees have created the vote's key. A voter must do this before it encrypts a ballot.
+    ///
+    /// # Errors
+    ///
+    /// [`AuditError::Setup`] or [`AuditError::Dealing`].
+    pub fn audit_key(&self, trustees: &Verifier) -> Result<Rules, AuditError> {
+        let (rules, committee) = (self.rules()?, self.committee());
+        for (number, dealing) in (1..=u8::MAX).zip(&self.dealings) {
+            let payload = dealing.values.payload(rules.scope, number);
+            let is_proved = payload.is_some_and(|payload| dealing.is_valid(trustees, payload));
+            if !is_proved || !dealing.values.is_signed(&committee, number) {
+                return Err(AuditError::Dealing(number));
+            }
+        }
+        Ok(rules)
+    }
+
+    /// Checks the key and all ballots. A trustee must do this before it decrypts: a ballot without a valid proof could be a multiple of
+    /// another one, whose content the total would then show.
     ///
     /// # Errors
     ///
     /// [`AuditError`].
-    pub fn audit(&self, ballots: &Verifier, trustees: &Verifier) -> Result<(), AuditError> {
-        let rules = self.rules()?;
-        for (number, dealing) in (1..=u8::MAX).zip(&self.dealings) {
-            let payload = dealing.values.payload(rules.scope, number);
-            if !payload.is_some_and(|payload| dealing.is_valid(trustees, payload)) {
-                return Err(AuditError::Dealing(number));
-            }
-        }
+    pub fn audit_ballots(
+        &self,
+        ballots: &Verifier,
+        trustees: &Verifier,
+    ) -> Result<Rules, AuditError> {
+        let rules = self.audit_key(trustees)?;
         let mut nullifiers = BTreeSet::new();
         for (number, ballot) in (1..).zip(&self.ballots) {
             let Cast {
@@ -221,6 +253,16 @@ impl Record {
                 return Err(AuditError::Ballot(number));
             }
         }
+        Ok(rules)
+    }
+
+    /// Verifies all proofs, adds the ballots again, and compares their decryption with the counts.
+    ///
+    /// # Errors
+    ///
+    /// [`AuditError`].
+    pub fn audit(&self, ballots: &Verifier, trustees: &Verifier) -> Result<(), AuditError> {
+        let rules = self.audit_ballots(ballots, trustees)?;
         let ([bases, _], mut previous) = (self.totals()?, 0);
         for share in &self.shares {
             let number = share.values.trustee;

@@ -51,6 +51,10 @@ pub struct Dealing {
     /// For each trustee j: the value of the polynomial at j, plus a number that only both trustees know.
     #[serde(with = "proof::field_text")]
     pub encrypted_shares: Vec<Fr>,
+    /// Challenge and response of a Schnorr signature of the other fields, with the trustee's encryption key. Without it, the organiser
+    /// could name honest trustees, and publish its own polynomials in their place.
+    #[serde(with = "proof::field_text")]
+    pub signature: [Fr; 2],
 }
 
 /// The reason why a trustee cannot take part.
@@ -142,13 +146,18 @@ impl TrusteeKey {
                 share + self.pad(committee, receiver, [own, receiver])?,
             ));
         }
-        let dealing = Dealing {
+        let mut dealing = Dealing {
             coefficients: polynomial
                 .iter()
                 .map(|term| coordinates(G * term))
                 .collect(),
             encrypted_shares,
+            signature: [Fr::ZERO; 2],
         };
+        // The dealing depends only on the seed and the committee, so this nonce never signs two different messages.
+        let nonce = derive_scalar(&self.0, "vote signature", &committee.context([own]));
+        let challenge = dealing.challenge(committee, own, G * nonce);
+        dealing.signature = [challenge, nonce + challenge * self.decryption_key()].map(from_scalar);
         let context = Step::Join.context(committee.scope, own);
         Ok((
             dealing,
@@ -222,6 +231,32 @@ impl Dealing {
         terms.try_fold(ProjectivePoint::ZERO, |sum, term| {
             Some(sum * Scalar::from(number) + subgroup_point(*term)?)
         })
+    }
+
+    /// Returns whether the trustee `number` has signed this dealing for this committee.
+    #[must_use]
+    pub fn is_signed(&self, committee: &Committee, number: u8) -> bool {
+        let key = committee
+            .encryption_keys
+            .get(usize::from(number).wrapping_sub(1));
+        let [challenge, response] = self.signature.map(to_scalar);
+        key.and_then(|key| subgroup_point(*key)).is_some_and(|key| {
+            self.challenge(committee, number, G * response - key * challenge) == challenge
+        })
+    }
+
+    /// Returns the challenge of the signature whose nonce times G is `commitment`.
+    fn challenge(&self, committee: &Committee, number: u8, commitment: ProjectivePoint) -> Scalar {
+        let lengths = [committee.encryption_keys.len(), self.coefficients.len()]
+            .map(|len| Fr::from(len as u64));
+        let values = [
+            &lengths[..],
+            &coordinates(commitment),
+            &committee.context([number]),
+            self.coefficients.as_flattened(),
+            &self.encrypted_shares,
+        ];
+        derive_scalar(&[0; 32], "vote dealing", &values.concat())
     }
 
     /// Returns the public inputs of the proof with which the trustee `number` joined. Returns `None` if a coefficient is invalid.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use attestation::{Address, Hash, Signature, SigningKey};
 use raft::NodeId;
-use replica::{AttestRequest, Attestation};
+use replica::{Answer, AttestRequest, Attestation};
 use secrets::Secret;
 use tokio::sync::Mutex;
 
@@ -20,7 +20,7 @@ use crate::base::token::{random, write_private};
 
 /// The file in the data directory from which the key is derived.
 const FILE: &str = "SIGNING_KEY";
-/// Pause before the node repeats a request that had no effect.
+/// Pause before the node repeats a request, unless the state of attestation changes.
 const RETRY: Duration = Duration::from_secs(1);
 /// Pause before the node tries again to use a key that it could not read or create.
 const KEY_RETRY: Duration = Duration::from_secs(10);
@@ -89,65 +89,75 @@ pub(crate) async fn sign(shared: &Shared, message: Hash) -> io::Result<Signature
         .await
 }
 
-/// What the committee needs from a node.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Duty {
-    Register,
-    /// Sign this message of the handover from the committee with this epoch.
-    Approve(u64, Hash),
+/// Returns the epoch and the message of the pending handover, if it lacks the signature of `node`.
+fn unsigned_handover(node: NodeId, state: &Attestation) -> Option<(u64, Hash)> {
+    let (own, handover) = (state.signers.get(&node)?, state.pending.as_ref()?);
+    let has_signed = handover.signatures.iter().any(|(signer, _)| signer == own);
+    let committee = &state.committee;
+    (committee.members.contains(own) && !has_signed)
+        .then(|| (committee.epoch, handover.message(committee)))
 }
 
-impl Duty {
-    fn of(node: NodeId, state: &Attestation) -> Option<Self> {
-        state.prefix.as_ref()?;
-        let Some(own) = state.signers.get(&node) else {
-            return Some(Self::Register);
-        };
-        let (committee, handover) = (&state.committee, state.pending.as_ref()?);
-        let has_signed = handover.signatures.iter().any(|(signer, _)| signer == own);
-        (committee.members.contains(own) && !has_signed)
-            .then(|| Self::Approve(committee.epoch, handover.message(committee)))
-    }
-
-    async fn request(self, shared: &Shared) -> io::Result<AttestRequest> {
-        match self {
-            Self::Register => {
-                let signer = Arc::clone(&shared.look().signer);
-                signer
-                    .with_key(None, SigningKey::address)
-                    .await
-                    .map(AttestRequest::Register)
-            }
-            Self::Approve(epoch, message) => {
-                Ok(AttestRequest::Approve(epoch, sign(shared, message).await?))
-            }
-        }
-    }
+fn must_register(node: NodeId, state: &Attestation) -> bool {
+    !state.signers.contains_key(&node) || state.lost_keys.contains(&node)
 }
 
-/// Registers this node's key, and signs each handover, while attestation is on. Never completes.
+/// Loads the key, and returns the request that the committee needs from this node, if any.
+async fn next_request(
+    shared: &Shared,
+    node: NodeId,
+    state: &Attestation,
+) -> io::Result<Option<AttestRequest>> {
+    let (signer, registered) = (
+        Arc::clone(&shared.look().signer),
+        state.signers.get(&node).copied(),
+    );
+    let address = signer.with_key(registered, SigningKey::address).await?;
+    Ok(match unsigned_handover(node, state) {
+        _ if must_register(node, state) => Some(AttestRequest::Register(address)),
+        Some((epoch, message)) => Some(AttestRequest::Approve(epoch, sign(shared, message).await?)),
+        None => None,
+    })
+}
+
+/// While attestation is on: checks and registers this node's key, and signs each handover. Never completes.
 pub(crate) async fn serve_committee(shared: Shared, inbox: NodeHandle) {
-    let node = shared.look().identity.node;
-    let current = |shared: &Shared| Duty::of(node, &shared.look().standing.attestation);
+    let (node, mut is_key_checked) = (shared.look().identity.node, false);
+    let current = || Arc::clone(&shared.look().standing.attestation);
     loop {
+        let has_work = |state: &Attestation| {
+            state.prefix.is_some()
+                && (!is_key_checked
+                    || must_register(node, state)
+                    || unsigned_handover(node, state).is_some())
+        };
         shared
-            .until(|view| Duty::of(node, &view.standing.attestation).is_some())
+            .until(|view| has_work(&view.standing.attestation))
             .await;
         // A node that replays its log sees old states. It must not create a second key for them.
-        let is_current = matches!(inbox.catch_up().await, replica::Answer::Replies(_));
-        let duty = current(&shared);
-        if let Some(duty) = duty.filter(|_| is_current) {
-            match duty.request(&shared).await {
-                Ok(request) => drop(inbox.ask(request.encode(), Consistency::Write).await),
-                Err(error) => {
-                    tracing::warn!(%error, "cannot use the file {FILE} in the data directory: restore it, or replace this node");
-                    tokio::time::sleep(KEY_RETRY).await;
-                }
+        let is_current = matches!(inbox.catch_up().await, Answer::Replies(_));
+        let state = current();
+        if is_current && has_work(&state) {
+            let request = next_request(&shared, node, &state).await;
+            is_key_checked = request.is_ok();
+            let request = request.unwrap_or_else(|error| {
+                tracing::warn!(%error, "cannot use the file {FILE} in the data directory: restore it, or replace this node");
+                (!must_register(node, &state)).then_some(AttestRequest::KeyLost)
+            });
+            if let Some(request) = request {
+                inbox.ask(request.encode(), Consistency::Write).await;
             }
         }
-        if duty.is_some() && current(&shared) == duty {
-            tokio::time::sleep(RETRY).await;
-        }
+        let pause = if is_current && !is_key_checked {
+            KEY_RETRY
+        } else {
+            RETRY
+        };
+        let _ = tokio::time::timeout(
+            pause,
+            shared.until(|view| view.standing.attestation != state),
+        )
+        .await;
     }
 }
 

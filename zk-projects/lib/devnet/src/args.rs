@@ -3,6 +3,7 @@
 use std::ffi::OsStr;
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
+use std::sync::Once;
 
 use alloy_primitives::Address;
 use clap::Args;
@@ -59,7 +60,13 @@ impl DevnetArgs {
     /// Opens the devnet. From now on, the process creates only files that other users cannot access.
     fn open(&self, checked_keys: CheckedKeyCache, store: Option<Location>) -> Result<Devnet> {
         rustix::process::umask(Mode::RWXG | Mode::RWXO);
-        Devnet::open(self.directory(), checked_keys, store)
+        let devnet = Devnet::open(self.directory(), checked_keys, store)?;
+        if crate::is_ahead(devnet.chain(), crate::now()) {
+            static WARNING: Once = Once::new();
+            let text = "WARNING: the chain's time is ahead of this machine's clock. Until the clock catches up, no vote ends and no delay passes.";
+            WARNING.call_once(|| command_line::print_to_stderr(text));
+        }
+        Ok(devnet)
     }
 
     /// Returns the directory of the local EVM: `dir`, or the default of earlier versions if only that directory exists.

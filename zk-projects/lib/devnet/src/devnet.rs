@@ -144,16 +144,16 @@ impl Devnet {
         files::write(&folder.join(name), bytes)
     }
 
-    /// Removes all files of the folder `folder`, except those in `kept`.
+    /// Removes the files of the folder `folder` for whose name `is_unwanted` returns true.
     ///
     /// # Errors
     ///
     /// If a file cannot be removed.
-    pub fn remove_files_except(&self, folder: &str, kept: &[String]) -> Result<()> {
+    pub fn remove_files(&self, folder: &str, is_unwanted: impl Fn(&str) -> bool) -> Result<()> {
         let folder = files::entry(&self.directory, folder)?;
         for file in fs::read_dir(&folder).map_err(Error::file(&folder))? {
             let file = file.map_err(Error::file(&folder))?;
-            if !kept.iter().any(|name| file.file_name() == name.as_str()) {
+            if file.file_name().to_str().is_some_and(&is_unwanted) {
                 fs::remove_file(file.path()).map_err(Error::file(&file.path()))?;
             }
         }
@@ -382,7 +382,9 @@ impl Devnet {
     }
 }
 
-fn verifier_name<S: R1csCircuit>() -> String {
+/// Returns the name of the contract that verifies the proofs of the statement `S`.
+#[must_use]
+pub fn verifier_name<S: R1csCircuit>() -> String {
     format!("{}-verifier", S::NAME)
 }
 
@@ -416,6 +418,12 @@ fn new_chain() -> Chain {
     let mut chain = Chain::new(CHAIN_ID, genesis);
     chain.fund(OPERATOR, U256::from(1_000_000_000_000_000_000_000_000_u128));
     chain
+}
+
+/// Returns whether the time of a chain is more than a minute ahead of `now`, because the clock was wrong during an earlier command.
+#[must_use]
+pub fn is_ahead(chain: &Chain, now: u64) -> bool {
+    chain.block().timestamp > now.saturating_add(60)
 }
 
 /// Returns the current time in seconds since 1970, or 0 if the clock shows an earlier time.

@@ -20,6 +20,8 @@ use crate::wallet::Enrolment;
 
 /// Name of the contract, and of the folder with the files.
 const NAME: &str = "login-list";
+/// The extensions of the two files.
+const KINDS: [&str; 2] = ["list", "holders"];
 /// Seconds for which a replaced root stays valid.
 pub(super) const GRACE: u64 = 600;
 
@@ -78,7 +80,14 @@ fn change(
     }
     let call = Roots::setRootCall { root_: word(root) };
     let gas = devnet.submit(OPERATOR, contract, U256::ZERO, &call)?.gas;
-    devnet.remove_files_except(NAME, &names(root))?;
+    let is_old = |name: &str| {
+        let is_own = name
+            .split('.')
+            .nth(1)
+            .is_some_and(|kind| KINDS.contains(&kind));
+        is_own && names(root).iter().all(|current| current != name)
+    };
+    devnet.remove_files(NAME, is_old)?;
     Ok(Change {
         action,
         holder: long_name(holder),
@@ -114,6 +123,15 @@ pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
     }
 }
 
+/// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the clock stands still, so a replaced root would
+/// not expire. Then only the current root counts.
+pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result<bool> {
+    match devnet::is_ahead(chain, now) {
+        true => Ok(candidate == root(chain)?),
+        false => is_valid_root(chain, candidate),
+    }
+}
+
 /// Returns the address of the contract.
 pub(super) fn address(chain: &Chain) -> Result<Address> {
     let missing =
@@ -132,5 +150,5 @@ pub(super) fn root(chain: &Chain) -> Result<Fr> {
 
 /// Returns the names of the files with the list and with the holders' ids.
 fn names(root: Fr) -> [String; 2] {
-    ["list", "holders"].map(|kind| format!("{}.{kind}", long_name(root)))
+    KINDS.map(|kind| format!("{}.{kind}", long_name(root)))
 }

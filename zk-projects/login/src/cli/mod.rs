@@ -58,7 +58,12 @@ enum Command {
         #[command(flatten)]
         place: DevnetArgs,
         /// The holder's file from `enrol`
-        #[arg(long, value_name = "FILE", required_unless_present = "wallet")]
+        #[arg(
+            long,
+            value_name = "FILE",
+            required_unless_present = "wallet",
+            conflicts_with = "wallet"
+        )]
         enrolment: Option<PathBuf>,
         /// Instead of --enrolment, for trying it out: the holder's wallet, created if it does not exist. The issuer then knows the holder's secret
         #[arg(long, value_name = "FILE")]
@@ -216,6 +221,10 @@ impl Attributes {
             }
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
             write_secret(path, &wallet.to_text())?;
+            command_line::print_to_stderr(format_args!(
+                "Created {}. Choose this file only on the issuer's wallet page, and check its address each time: a service can lead you to a copy that steals the wallet.",
+                path.display()
+            ));
         }
         self.check(read_secret::<Wallet>(path)?.enrolment(), path)
     }
@@ -277,9 +286,6 @@ fn answer(
     (service, request): (&Address, &Request),
     accept_new_conditions: bool,
 ) -> Result<Report> {
-    let (list, root) = list::read(&devnet.reader())?;
-    let prepared = wallet.prepare(service, request, (&list, root), devnet::now())?;
-    let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
     let (store, history) = (
         devnet.private_store("login-history")?,
         wallet.history(service),
@@ -291,6 +297,10 @@ fn answer(
             "the question has changed. {warning} To agree, pass --accept-new-conditions"
         )));
     }
+    // Check the history first. Otherwise the time of a refusal would show whether the holder meets the new conditions.
+    let (list, root) = list::read(&devnet.reader())?;
+    let prepared = wallet.prepare(service, request, (&list, root), devnet::now())?;
+    let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
     store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;
     let prover = devnet.load_prover::<Credential>()?;
     let proof = prover.prove(&prepared.public, &prepared.private)?.proof;

@@ -55,6 +55,15 @@ pub(super) fn serve(
         "The service is at {address} (listening on {}). Ctrl-C stops it, and ends all sessions.",
         server.address
     ));
+    let host = address
+        .as_str()
+        .strip_prefix("https://")
+        .and_then(|rest| rest.split(':').next());
+    if host.is_some_and(|host| host.ends_with("localhost") || host.starts_with("127.")) {
+        print_to_stderr(
+            "WARNING: browsers send the cookies of this host name also without TLS, so other users of this machine can steal sessions. Use a name from DNS.",
+        );
+    }
     let site = ServiceSite {
         service: Service::new(address, policy, verifier, OsRng.r#gen()),
         devnet,
@@ -123,7 +132,7 @@ impl ServiceSite {
         let is_valid_root = |root| {
             let valid = self
                 .devnet
-                .with_chain(|chain| list::is_valid_root(chain, root));
+                .with_chain(|chain| list::is_valid_root_at(chain, root, now()));
             valid.unwrap_or_else(|error| {
                 print_to_stderr(format_args!(
                     "A login was refused, because the chain cannot be read: {error}"

@@ -122,6 +122,12 @@ fn wallet_refuses_a_list_that_the_chain_does_not_have() {
 #[test]
 fn history_warns_when_a_service_would_learn_more() {
     let history = wallet("2001-05-14", "DE").history(&"https://shop.example".parse().unwrap());
+    assert!(
+        history
+            .disclose("damaged", policy(18, "DE"))
+            .warning
+            .is_some()
+    );
     let mut stored = String::new();
     let mut ask = |min_age, regions| {
         let disclosure = history.disclose(&stored, policy(min_age, regions));

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use ark_bn254::{Fq, Fr};
 use ark_ff::{BigInteger, Field, PrimeField};
 
-use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word, signature};
+use super::{Abi, ExportError, FIXED_WORDS, MAX_NAMED, Word};
 
 /// Names of the contract's constants for alpha, beta, gamma and delta.
 const FIXED: [&str; FIXED_WORDS - 2] = [
@@ -65,7 +65,9 @@ pub(super) fn render(
         .replace("{verdict}", interface.verdict)
         .replace("{generic}", interface.generic)
         .replace("{count}", &names.len().to_string())
-        .replace("{signature}", &signature(abi, names.len()))
+        .replace("{arguments}", &inputs.arguments)
+        // Solidity has no arrays of length 0.
+        .replace("{length}", &names.len().max(1).to_string())
         .replace("{contract}", &contract_name(contract)?)
         .replace("{last}", &hex(&bytes((-Fr::ONE).into_bigint())))
         .replace("{q}", &hex(&bytes(Fq::MODULUS)))
@@ -88,6 +90,8 @@ struct Inputs {
     load: &'static str,
     documented: String,
     parameters: String,
+    /// The arguments for these parameters, from the array `inputs`.
+    arguments: String,
     /// Code that checks that each input is below r.
     checks: String,
     /// Code that adds each input times its point to the sum.
@@ -113,7 +117,11 @@ impl Inputs {
         let store = |(index, name)| format!("            mstore({:#x}, {name})\n", 32 * index);
         let stored: String = (0_usize..).zip(constants).map(store).collect();
         let length = 32 * constants.len();
+        let arguments: String = (0..names.len())
+            .map(|index| format!(", inputs[{index}]"))
+            .collect();
         Self {
+            arguments,
             parameters: names.iter().map(parameter).collect(),
             checks: checks(names),
             sum: (1_usize..).zip(names).map(add).collect(),
@@ -148,6 +156,7 @@ impl Inputs {
 ",
             documented: format!("    /// @param inputs {}.\n", names.join(", ")),
             parameters: format!(", uint256[{count}] calldata inputs"),
+            arguments: ", inputs".to_owned(),
             checks: format!(
                 "{each}
                 if gt(calldataload(add(inputs, shl(5, i))), LAST) {{ {} }}
@@ -287,7 +296,7 @@ const REVERTING: Interface = Interface {
     uint256 private constant REJECTED = 0xc3b0d8cd00000000000000000000000000000000000000000000000000000000;
 ",
     function: "    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-{documented}    function verify(uint256[8] calldata proof{parameters}) external view {
+{documented}    function verify(uint256[8] calldata proof{parameters}) public view {
 ",
     proof: "",
     not_in_field: "mstore(0, NOT_IN_FIELD) mstore(4, i) revert(0, 0x24)",
@@ -306,15 +315,13 @@ const REVERTING: Interface = Interface {
     /// Verifies like the function above, with the signature of `IVerifier`, which is the same for all keys and proof systems.
     function verify(bytes calldata proof, uint256[] calldata publicInputs) external view {
         if (proof.length != 0x100 || publicInputs.length != {count}) revert WrongLength();
-        bytes4 selector = bytes4(keccak256(\"{signature}\"));
+        uint256[8] calldata points;
+        uint256[{length}] calldata inputs;
         assembly {
-            mstore(0, selector)
-            calldatacopy(4, proof.offset, 0x100)
-            calldatacopy(0x104, publicInputs.offset, mul(0x20, {count}))
-            if staticcall(gas(), address(), 0, add(0x104, mul(0x20, {count})), 0, 0) { return(0, 0) }
-            returndatacopy(0, 0, returndatasize())
-            revert(0, returndatasize())
+            points := proof.offset
+            inputs := publicInputs.offset
         }
+        verify(points{arguments});
     }
 
     /// Returns the number of public inputs.

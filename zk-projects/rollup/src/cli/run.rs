@@ -3,7 +3,7 @@
 //! It keeps nothing in memory that it needs after a restart: a transfer stays in the store until the chain shows that its nonce is used.
 
 use std::fmt;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
 use ark_bn254::Fr;
@@ -21,9 +21,10 @@ use crate::ledger::Ledger;
 use crate::operator::Plan;
 use crate::statement::Steps;
 
-/// Time between two looks for work.
+/// Minimum time between two looks for work. The operator also pauses for as long as it has kept the directory locked, so that a slow store
+/// does not lock users out.
 const PAUSE: Duration = Duration::from_millis(500);
-/// Time until the operator tries again after an error. An attempt can keep the directory locked until the store times out, so users need this pause.
+/// Time until the operator tries again after an error.
 const PAUSE_AFTER_ERROR: Duration = Duration::from_secs(10);
 
 /// The key for one of the batch sizes.
@@ -72,6 +73,8 @@ struct Operator<'a> {
     prover: BatchProver,
     /// The root for which the store's accounts are known to be up to date.
     stored_root: Option<Fr>,
+    /// The time for which the last look for work has locked the directory.
+    locked_for: Duration,
 }
 
 /// Proves and submits batches until the process ends or the rollup is frozen. With `once`, returns when there is no work, or at an error.
@@ -95,20 +98,21 @@ pub(super) fn operate(
         checked_keys,
         prover,
         stored_root: None,
+        locked_for: Duration::ZERO,
     };
     let mut batches = 0;
     loop {
         match operator.work() {
             Ok(true) => batches += 1,
             Ok(false) if once => return Report::new(&Done { batches }),
-            Ok(false) => std::thread::sleep(PAUSE),
+            Ok(false) => std::thread::sleep(PAUSE.max(operator.locked_for)),
             Err(error) if once => return Err(error),
             Err(error) => {
                 if let Ok(chain) = reader.chain() {
                     refuse_frozen(&Ledger::read(&chain, first.contract)?)?;
                 }
                 print_to_stderr(format_args!("The operator will try again: {error}"));
-                std::thread::sleep(PAUSE_AFTER_ERROR);
+                std::thread::sleep(PAUSE_AFTER_ERROR.max(operator.locked_for));
             }
         }
     }
@@ -127,20 +131,28 @@ fn wait_for(place: &StoreArgs, checked_keys: &CheckedKeyCache) -> Result<Devnet>
 }
 
 impl Operator<'_> {
-    /// Proves and submits one batch. Returns false if there is no work.
-    fn work(&mut self) -> Result<bool> {
-        let devnet = wait_for(self.place, self.checked_keys)?;
-        let ledger = ledger(&devnet)?;
+    /// Returns the next batch with the state that it is for, or `None` if there is no work.
+    fn find_work(&mut self, devnet: &Devnet) -> Result<Option<(Ledger, Steps)>> {
+        let ledger = ledger(devnet)?;
         refuse_frozen(&ledger)?;
         let is_quiet = self.stored_root == Some(ledger.root) && ledger.waiting().is_empty();
-        if is_quiet && !store(&devnet, &ledger)?.has_transfers()? {
-            return Ok(false);
+        if is_quiet && !store(devnet, &ledger)?.has_transfers()? {
+            return Ok(None);
         }
-        let Some(batch) = next_batch(&devnet, &ledger)? else {
-            self.stored_root = Some(ledger.root);
+        let batch = next_batch(devnet, &ledger)?;
+        self.stored_root = batch.is_none().then_some(ledger.root);
+        Ok(batch.map(|batch| (ledger, batch)))
+    }
+
+    /// Proves and submits one batch. Returns false if there is no work.
+    fn work(&mut self) -> Result<bool> {
+        let (devnet, began) = (wait_for(self.place, self.checked_keys)?, Instant::now());
+        let found = self.find_work(&devnet);
+        drop(devnet);
+        self.locked_for = began.elapsed();
+        let Some((ledger, batch)) = found? else {
             return Ok(false);
         };
-        drop(devnet);
         let timed = self.prover.prove(&batch)?;
         let gas = submit(
             &mut wait_for(self.place, self.checked_keys)?,

@@ -10,8 +10,12 @@ use smart_contracts::abi::Rollup::{self, Request};
 use super::ether::Ether;
 use super::{refuse_frozen, store};
 use crate::ledger::{Ledger, escape_call};
-use crate::operation::{EXIT_NONCE_STEP, Operation, Order, Wallet};
-use crate::operator::MAX_PENDING;
+use crate::operation::{Operation, Wallet};
+use crate::operator::Plan;
+use crate::step::Account;
+
+/// Maximum number of pending transfers of one sender.
+const MAX_PENDING: usize = 16;
 
 /// Returns the wallet's account, and the request that opens it.
 pub(super) fn account<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<(u16, &'l Request)> {
@@ -112,27 +116,9 @@ pub(super) fn send(
     refuse_frozen(ledger)?;
     let (from, store) = (account(ledger, wallet)?.0, store(devnet, ledger)?);
     let plan = store.plan(ledger)?;
-    if !again
-        && plan
-            .transfers()
-            .any(|pending| (pending.from, pending.to, pending.amount) == (from, to, amount.0))
-    {
-        return Err(Error::new(
-            "the same transfer is already waiting for a batch; nothing was sent. To pay a second time, pass --again",
-        ));
-    }
-    if plan.transfers().count() >= MAX_PENDING {
-        return Err(Error::new(
-            "too many transfers are waiting for the operator; nothing was sent. Try again after its next batch",
-        ));
-    }
-    let mut outcome = plan.outcome;
-    let sender = outcome.get(from)?;
+    let sender = check_transfer(ledger, &plan, [from, to], amount, again)
+        .map_err(|problem| Error::new(format_args!("{problem}. Nothing was sent")))?;
     let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
-    outcome.apply(&Order::Signed(transfer), ledger.domain).map_err(|error| {
-        let balance = Ether(sender.balance);
-        Error::new(format_args!("{error}; nothing was sent. After its pending operations, your account {from} has {balance} ether"))
-    })?;
     devnet.take_effect(|| store.add(&transfer))?;
     Ok(Sent {
         from,
@@ -140,6 +126,50 @@ pub(super) fn send(
         amount,
         nonce: sender.nonce,
     })
+}
+
+/// Checks that a transfer may be signed now, and returns the sender's account after its pending operations.
+fn check_transfer(
+    ledger: &Ledger,
+    plan: &Plan,
+    [from, to]: [u16; 2],
+    amount: Ether,
+    again: bool,
+) -> Result<Account> {
+    let own: Vec<Operation> = plan
+        .transfers()
+        .filter(|pending| pending.from == from)
+        .collect();
+    let is_same = |pending: &Operation| (pending.to, pending.amount) == (to, amount.0);
+    // Do not count on ether from pending transfers: the chain does not show them, so `exit` could not know about the signature.
+    let certain = Plan::of_queue(plan.state.clone(), ledger)?
+        .outcome
+        .get(from)?
+        .balance;
+    let free = Ether(certain.saturating_sub(own.iter().map(|pending| pending.amount).sum()));
+    let problem = if has_waiting_exit(ledger, from) {
+        "your exit is waiting for the operator".to_owned()
+    } else if !again && own.iter().any(is_same) {
+        "the same transfer is already waiting for a batch: to pay a second time, pass --again"
+            .to_owned()
+    } else if own.len() >= MAX_PENDING || plan.postponed.contains(&from) {
+        "too many of your transfers are waiting: try again after the operator's next batch"
+            .to_owned()
+    } else if plan.state.accounts().get(to).is_err() {
+        format!("account {to} does not exist, or no batch contains its first deposit yet")
+    } else if amount.0 > free.0 {
+        format!(
+            "you can send at most {free} ether. Transfers to you count when a batch contains them"
+        )
+    } else {
+        return Ok(plan.outcome.get(from)?);
+    };
+    Err(Error::new(problem))
+}
+
+fn has_waiting_exit(ledger: &Ledger, account: u16) -> bool {
+    let mut waiting = ledger.waiting().iter();
+    waiting.any(|request| Operation::of_word(request.operation).from == account)
 }
 
 #[derive(Serialize)]
@@ -228,17 +258,9 @@ pub(super) fn exit(devnet: &mut Devnet, ledger: &Ledger, wallet: &Wallet) -> Res
         devnet.chain().balance(owner),
         devnet.chain().block().timestamp,
     );
-    let mut outcome = ledger.accounts()?;
-    for order in ledger.waiting_orders() {
-        outcome.apply(&order, ledger.domain)?;
-    }
-    let is_own_exit = |request: &Request| Operation::of_word(request.operation).from == number;
-    let (has_asked, own) = (
-        ledger.waiting().iter().any(is_own_exit),
-        outcome.get(number)?,
-    );
+    let has_asked = has_waiting_exit(ledger, number);
     // An account that transfers have emptied needs an exit too, because only that cancels its other signatures.
-    let needs_exit = own.balance > 0 || own.nonce % EXIT_NONCE_STEP != 0;
+    let needs_exit = ledger.is_funded_since_exit(number);
     let deadline = ledger.waiting().first().map_or(now, |oldest| oldest.time) + ledger.exit_delay;
 
     let mut exit = Exit::default();

@@ -1,8 +1,11 @@
 //! Tests of the operator's store, which may be lost or changed.
 
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::{Duration, Instant};
+
 use rollup::history::{self, HistoryError};
 use rollup::operation::{Order, Transfer};
-use rollup::operator::{Plan, Store};
+use rollup::operator::{OperatorError, Plan, Store};
 use smart_contracts::abi::Rollup::depositCall;
 use storage::kvs::{LogEngine, Options};
 use storage::{Direction, Engine, KeyRange, MemoryEngine, Reader};
@@ -44,6 +47,47 @@ fn senders_take_turns_and_wait_for_the_ether_they_need() {
         planned(&store.plan(&scene.ledger()).unwrap()),
         [(1, 1), (2, 3), (1, 2), (2, 1), (2, 1), (1, 7)]
     );
+}
+
+#[test]
+fn sender_of_the_last_batch_waits_for_the_others() {
+    let mut scene = Scene::funded();
+    scene.run(&[Order::Signed(sign(&scene, 1, 1, 0))]).unwrap();
+    let store = Store::new(MemoryEngine::new(), &scene.ledger());
+    store.add(&sign(&scene, 1, 1, 1)).unwrap();
+    store.add(&sign(&scene, 2, 1, 0)).unwrap();
+    assert_eq!(
+        planned(&store.plan(&scene.ledger()).unwrap()),
+        [(2, 1), (1, 1)]
+    );
+}
+
+#[test]
+fn plan_gives_up_on_a_slow_store() {
+    fn four_seconds_later() -> Instant {
+        static SECONDS: AtomicU64 = AtomicU64::new(0);
+        Instant::now() + Duration::from_secs(SECONDS.fetch_add(4, Ordering::Relaxed))
+    }
+    let ledger = Scene::funded().ledger();
+    let store = Store::new(MemoryEngine::new(), &ledger);
+    store.plan(&ledger).unwrap();
+    let outcome = store.with_clock(four_seconds_later).plan(&ledger);
+    assert!(matches!(outcome, Err(OperatorError::TooSlow)));
+}
+
+#[test]
+fn exit_is_needed_from_each_credit_to_the_next_forced_exit() {
+    let mut scene = Scene::funded();
+    let needs_exit =
+        |scene: &Scene| [1, 2].map(|account| scene.ledger().is_funded_since_exit(account));
+    scene.run(&[Order::Signed(sign(&scene, 1, 5, 0))]).unwrap();
+    assert_eq!(needs_exit(&scene), [true, true]);
+    scene.request_exit(1).unwrap();
+    assert_eq!(needs_exit(&scene), [false, true]);
+    scene.run(&[]).unwrap();
+    assert_eq!(needs_exit(&scene), [false, true]);
+    scene.run(&[Order::Signed(sign(&scene, 2, 1, 0))]).unwrap();
+    assert_eq!(needs_exit(&scene), [true, true]);
 }
 
 #[test]

@@ -62,9 +62,14 @@ pub(super) fn run(devnet: &mut Devnet) -> Result<DemoReport> {
     shown.attack("vote twice", &election.cast(&again));
 
     election.close()?;
-    election.share(&trustees[0])?;
-    election.share(&trustees[2])?;
-    shown.gas("share", election.share(&trustees[4])?.unwrap_or_default());
+    election.share(&trustees[0], |_| Ok(()))?;
+    election.share(&trustees[2], |_| Ok(()))?;
+    shown.gas(
+        "share",
+        election
+            .share(&trustees[4], |_| Ok(()))?
+            .unwrap_or_default(),
+    );
     shown.gas("tally", election.tally()?.unwrap_or_default());
     election.audit()?;
     shown.accepted = election.published.record.counts == [3, 1, 1];

@@ -4,7 +4,7 @@ use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use devnet::{Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
+use devnet::{Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof, verifier_name};
 use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::circuit::R1csCircuit;
@@ -13,16 +13,19 @@ use proof::verify::Verifier;
 use smart_contracts::abi::Vote;
 use smart_contracts::chain::Chain;
 use smart_contracts::contracts::VOTE;
-use smart_contracts::words::{proof_argument, word};
+use smart_contracts::words::{number, proof_argument, word};
 
 use crate::ballot::{self, TREE};
 use crate::contract::{Published, account_of, cast_call, join_call, share_call};
 use crate::decryption::{self, Step};
+use crate::record::Record;
 use crate::trustee::TrusteeKey;
 use crate::{Ballot, Decryption};
 
 /// The folder with the trees of voters. Each file is named after its root.
 const FOLDER: &str = "vote-voters";
+/// With more ballots, a command says that it will take some time.
+const MANY_BALLOTS: usize = 1_000;
 
 /// The organiser's choices.
 pub(super) struct Plan {
@@ -48,11 +51,34 @@ pub(super) struct Election<'d> {
 pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> {
     let address = chain.named(&contract_name(name));
     let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
-    found.ok_or_else(|| {
+    let (address, published) = found.ok_or_else(|| {
         Error::new(format_args!(
             "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote open`"
         ))
-    })
+    })?;
+    match is_genuine(chain, address, &published.setup) {
+        true => Ok((address, published)),
+        false => Err(Error::new(format_args!(
+            "the contract of the vote {name:?} is not one that `zk-prove vote open` creates: do not take part in this vote"
+        ))),
+    }
+}
+
+/// Returns whether the contract at `address` has the code, the verifiers and the trustees' accounts that `open` would give it.
+fn is_genuine(chain: &Chain, address: Address, setup: &Vote::Setup) -> bool {
+    let verifiers = [verifier_name::<Ballot>(), verifier_name::<Decryption>()]
+        .map(|name| chain.named(&name).unwrap_or_default());
+    let arguments = (verifiers[0], verifiers[1], setup.clone()).abi_encode_params();
+    let mut copy = chain.clone();
+    let created = copy.deploy(OPERATOR, &VOTE.creation_code(), &arguments);
+    let accounts = setup
+        .encryptionKeys
+        .iter()
+        .map(|key| account_of(key.map(number)));
+    let mut texts = setup.options.iter().chain([&setup.question]);
+    created.is_ok_and(|receipt| copy.code(receipt.created) == chain.code(address))
+        && accounts.eq(setup.trustees.iter().copied())
+        && !texts.any(|text| text.contains(char::is_control))
 }
 
 /// Returns the tree of voters.
@@ -145,7 +171,7 @@ impl<'d> Election<'d> {
     /// Publishes a trustee's polynomial, unless it is published.
     pub(super) fn join(&mut self, key: &TrusteeKey) -> Result<()> {
         if self.step_of(key)? < Step::Join as u8 {
-            let (dealing, private) = key.deal(&self.published.committee())?;
+            let (dealing, private) = key.deal(&self.published.record.committee())?;
             let public = Payload::of(&private.words());
             let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
             let call = join_call(&dealing, public, proof_argument(&timed.proof));
@@ -156,8 +182,12 @@ impl<'d> Election<'d> {
 
     /// Checks the shares that a trustee has received, and confirms them, unless they are confirmed.
     pub(super) fn confirm(&mut self, key: &TrusteeKey) -> Result<()> {
+        self.audit_key()?;
+        key.share(
+            &self.published.record.committee(),
+            &self.published.dealings(),
+        )?;
         if self.step_of(key)? == Step::Join as u8 {
-            key.share(&self.published.committee(), &self.published.dealings())?;
             self.send(account_of(key.encryption_key()), &Vote::confirmCall {})?;
         }
         Ok(())
@@ -170,7 +200,7 @@ impl<'d> Election<'d> {
                 "the vote is not open yet: all trustees must run `zk-prove vote join` first",
             ));
         }
-        let rules = self.published.record.rules()?;
+        let rules = self.audit_key()?;
         let bytes = self
             .devnet
             .reader()
@@ -228,23 +258,30 @@ impl<'d> Election<'d> {
         } = &self.published;
         let missing = record.voters as usize - record.ballots.len();
         match end.map(|end| end.saturating_sub(self.now())) {
-            _ if *is_closed => Ok(()),
             Some(seconds @ 1..) if missing > 0 => Err(Error::new(format_args!(
                 "the vote is still open: it ends in {} min, or when all voters have voted (missing: {missing})",
                 seconds.div_ceil(60)
             ))),
+            _ if *is_closed => Ok(()),
             _ => self.send(OPERATOR, &Vote::closeCall {}).map(drop),
         }
     }
 
     /// Publishes a trustee's share of the decryption, and returns the gas. Returns `None` if the share is already published.
-    pub(super) fn share(&mut self, key: &TrusteeKey) -> Result<Option<u64>> {
-        let committee = self.published.committee();
+    /// `approve` gets the checked record before the trustee uses its key.
+    pub(super) fn share(
+        &mut self,
+        key: &TrusteeKey,
+        approve: impl FnOnce(&Record) -> Result<()>,
+    ) -> Result<Option<u64>> {
+        let committee = self.published.record.committee();
         let context = Step::Share.context(committee.scope, key.number(&committee)?);
         self.close()?;
         if self.step_of(key)? == Step::Share as u8 {
             return Ok(None);
         }
+        self.audit_ballots()?;
+        approve(&self.published.record)?;
         let secret = key.share(&committee, &self.published.dealings())?;
         let private =
             decryption::Private::new(context, self.published.record.totals()?[0], *secret);
@@ -260,11 +297,32 @@ impl<'d> Election<'d> {
         if record.shares.len() < record.threshold.into() || !record.counts.is_empty() {
             return Ok(None);
         }
-        if record.ballots.len() > 1_000 {
+        if record.ballots.len() > MANY_BALLOTS {
             command_line::print_to_stderr("Decrypting the totals. This can take some seconds ...");
         }
         let call = self.published.tally_call(&record.tally()?);
         self.send(OPERATOR, &call).map(Some)
+    }
+
+    fn audit_key(&self) -> Result<ballot::Rules> {
+        let trustees = self.devnet.reader().verifier::<Decryption>()?;
+        Ok(self.published.record.audit_key(&trustees)?)
+    }
+
+    /// Checks the key and the ballots so far. This does not rely on the verifiers on the chain.
+    pub(super) fn audit_ballots(&self) -> Result<()> {
+        let (reader, record) = (self.devnet.reader(), &self.published.record);
+        if record.ballots.len() > MANY_BALLOTS {
+            command_line::print_to_stderr(format_args!(
+                "Verifying {} ballots ...",
+                record.ballots.len()
+            ));
+        }
+        record.audit_ballots(
+            &reader.verifier::<Ballot>()?,
+            &reader.verifier::<Decryption>()?,
+        )?;
+        Ok(())
     }
 
     /// Checks the whole record, and returns the verifiers of ballots and of trustees.

@@ -13,10 +13,11 @@ use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::print_to_stderr;
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
-    ask_secret, read_secret,
+    ask_secret, read_secret, read_secret_text, write_secret,
 };
+use gadgets::babyjubjub::coordinates;
 use gadgets::identity::Identity;
-use gadgets::nullifier;
+use gadgets::{nullifier, poseidon};
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -88,7 +89,7 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         trustee: PathBuf,
     },
-    /// Show a vote, and compare its voters and trustees with your lists. After the tally, also verify all proofs and the counts
+    /// Show a vote, and compare its voters and trustees with your lists. Verify its key and its ballots, and after the tally its counts
     #[command(after_help = EXAMPLES)]
     Audit {
         #[command(flatten)]
@@ -151,7 +152,7 @@ impl Application for App {
             Command::Tally { vote, trustee } => {
                 let key = read_secret(&trustee)?;
                 vote.run(checked_keys, |election| {
-                    election.share(&key)?;
+                    election.share(&key, |record| remember_totals(&trustee, record))?;
                     election.tally()?;
                     Report::new(&Status::of(election))
                 })
@@ -167,10 +168,13 @@ impl Application for App {
                     print_to_stderr("The voters are those in your list.");
                 }
                 if let Some(path) = trustee_list {
-                    open::check_trustees(&path, &election.published.committee().encryption_keys)?;
+                    open::check_trustees(&path, &election.published.record.trustees)?;
                     print_to_stderr("The trustees are those in your list.");
                 }
                 if page.is_none() && election.published.record.counts.is_empty() {
+                    if election.have_all_joined() {
+                        election.audit_ballots()?;
+                    }
                     return Report::new(&Status::of(election));
                 }
                 let verifiers = election.audit()?;
@@ -255,6 +259,24 @@ fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Res
     })
 }
 
+/// Notes in a file beside the trustee's key which totals it decrypts, and refuses other totals of the same vote. After a restored backup or a
+/// fork of the chain, the difference of two results would show single ballots.
+fn remember_totals(key_file: &Path, record: &Record) -> Result<()> {
+    let points = record.totals()?[0].map(coordinates);
+    let totals = page::receipt(poseidon::hash(points.as_flattened()));
+    let path =
+        key_file.with_added_extension(format!("decrypted-{}", page::receipt(record.scope())));
+    if !path.try_exists().map_err(Error::file(&path))? {
+        write_secret(&path, &totals)?;
+    }
+    if read_secret_text(&path)?.trim() != totals {
+        return Err(Error::file(&path)(
+            "you have already decrypted this vote with other ballots, and a second result would reveal the ballots that differ; nothing was sent",
+        ));
+    }
+    Ok(())
+}
+
 /// Returns the index of the option that the voter chooses.
 fn choose(record: &Record) -> Result<usize> {
     let options = record.options.join(" | ");
@@ -297,6 +319,7 @@ struct Status {
     options: Vec<String>,
     voters: u32,
     ballots: usize,
+    duration_s: u32,
     /// Seconds until the end; `None` after `close`.
     seconds_left: Option<u64>,
     /// True until all trustees have joined and confirmed.
@@ -326,13 +349,14 @@ impl Status {
             voters: record.voters,
             ballots: record.ballots.len(),
             seconds_left: end.map(|end| end.saturating_sub(now)),
+            duration_s: published.setup.duration,
             waits_for_trustees: published.end.is_none(),
             shares: record.shares.len(),
             threshold: record.threshold,
-            trustees: published
-                .committee()
-                .encryption_keys
-                .into_iter()
+            trustees: record
+                .trustees
+                .iter()
+                .copied()
                 .map(open::public_key_text)
                 .collect(),
             joined: record.dealings.len(),
@@ -357,7 +381,8 @@ impl fmt::Display for Status {
             let options = self.options.join(" | ");
             writeln!(
                 out,
-                "Options: {options}. Voters: {voters}. Any {threshold} of {trustees} trustees can decrypt."
+                "Options: {options}. Voters: {voters}. Duration: {} s. Any {threshold} of {trustees} trustees can decrypt.",
+                self.duration_s
             )?;
             return match self.seconds_left {
                 None if joined < trustees => writeln!(

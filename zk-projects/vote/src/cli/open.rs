@@ -83,7 +83,7 @@ impl Open {
                 .filter(|vote| vote.end.is_some());
             let (own_keys, trustees) = match (listed, opened) {
                 (Some(listed), _) => (Vec::new(), listed),
-                (None, Some(vote)) => (Vec::new(), vote.committee().encryption_keys),
+                (None, Some(vote)) => (Vec::new(), vote.record.trustees),
                 (None, None) => {
                     let keys = self.create_trustees(devnet)?;
                     let public = keys.iter().map(TrusteeKey::encryption_key).collect();

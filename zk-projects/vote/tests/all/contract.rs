@@ -108,7 +108,7 @@ impl Story {
         let mut scene = Scene::create(setup(&keys)).unwrap();
         let (created, committee, trustees) = (
             scene.clone(),
-            scene.published().committee(),
+            scene.published().record.committee(),
             setup(&keys).trustees,
         );
         let joins = Vec::from_iter(keys.iter().zip(&trustees).map(|(key, account)| {
@@ -256,7 +256,7 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
         ..second.clone()
     };
     assert!(is_rejected(scene.send(ALICE, &copy)));
-    assert_gas(scene.send(ALICE, first).unwrap(), 327_600);
+    assert_gas(scene.send(ALICE, first).unwrap(), 327_200);
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
 
@@ -338,7 +338,7 @@ fn share_is_accepted_only_as_it_was_proved() {
         }
     }
     assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
-    assert_gas(scene.send(first, honest).unwrap(), 252_100);
+    assert_gas(scene.send(first, honest).unwrap(), 251_100);
 }
 
 #[test]
@@ -367,7 +367,13 @@ fn audit_finds_every_change_of_the_record() {
         |record: &Record| record.audit(BALLOT.prover().verifier(), TRUSTEE.prover().verifier());
     assert_eq!(audit(&honest), Ok(()));
     type Change = fn(&mut Record);
-    let changes: [(Change, AuditError); 7] = [
+    let changes: [(Change, AuditError); 10] = [
+        (|record| record.trustees.swap(3, 4), AuditError::Dealing(1)),
+        (
+            |record| record.dealings[1].values.encrypted_shares[0] += Fr::from(1),
+            AuditError::Dealing(2),
+        ),
+        (|record| record.dealings.truncate(4), AuditError::Setup),
         (|record| record.counts.swap(0, 1), AuditError::Counts),
         (|record| record.options.swap(0, 1), AuditError::Dealing(1)),
         (|record| record.root += Fr::from(1), AuditError::Ballot(1)),

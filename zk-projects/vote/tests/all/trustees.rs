@@ -69,6 +69,23 @@ fn trustee_names_the_sender_of_a_wrong_share() {
     assert!(keys[2].share(&committee, &dealings).is_ok());
 }
 
+#[test]
+fn only_a_trustee_can_sign_its_dealing() {
+    let keys = keys(3);
+    let (committee, dealings) = deal(&keys[..2], 2);
+    assert!(dealings[0].is_signed(&committee, 1) && dealings[1].is_signed(&committee, 2));
+    assert!(
+        [0, 2, 3]
+            .iter()
+            .all(|number| !dealings[0].is_signed(&committee, *number))
+    );
+    let (_, organisers) = deal(&[keys[2].clone(), keys[1].clone()], 2);
+    assert!(!organisers[0].is_signed(&committee, 1));
+    let mut changed = dealings[0].clone();
+    changed.coefficients[1] = organisers[0].coefficients[1];
+    assert!(!changed.is_signed(&committee, 1));
+}
+
 /// Otherwise a committee of attackers on a fork of the chain could learn the polynomial.
 #[test]
 fn polynomial_depends_on_the_other_trustees() {

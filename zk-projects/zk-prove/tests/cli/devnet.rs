@@ -257,3 +257,38 @@ fn each_directory_has_contracts_with_their_own_addresses() {
     );
     assert!(said.contains("another chain or contract"), "{said}");
 }
+
+#[test]
+fn trustee_refuses_a_second_total_and_another_verifier() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    fs::write(
+        at.join("voters"),
+        done(at, "merkle new-identity --secret ann"),
+    )
+    .unwrap();
+    done(
+        at,
+        "vote open --question q --option a --option b --voters voters --trustees 1 --threshold 1 --until 1h",
+    );
+    let backup = fs::read(at.join(CHAIN)).unwrap();
+    let cast = || {
+        let cast = command_in(at, "vote cast --member ann")
+            .env("ZK_PROVE_CHOICE", "a")
+            .output();
+        assert!(cast.unwrap().status.success());
+    };
+    cast();
+    done(at, "vote tally --trustee trustee-1.key");
+    fs::write(at.join(CHAIN), backup).unwrap();
+    cast();
+    let said = ends_with(1, at, "vote tally --trustee trustee-1.key");
+    assert!(said.contains("already decrypted"), "{said}");
+
+    let mut chain = smart_contracts::chain::Chain::load(&at.join("zk-devnet")).unwrap();
+    let other = chain.named(&::devnet::verifier_name::<vote::Decryption>());
+    chain.set_name(&::devnet::verifier_name::<vote::Ballot>(), other.unwrap());
+    chain.save(&at.join("zk-devnet")).unwrap();
+    let said = ends_with(1, at, "vote audit");
+    assert!(said.contains("do not take part"), "{said}");
+}

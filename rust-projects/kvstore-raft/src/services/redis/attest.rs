@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use attestation::Handover;
+use attestation::{CommitteeStatus, Handover};
 use bytes::Bytes;
 use commands::Database;
 use replica::{ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation};
@@ -39,9 +39,14 @@ impl ClientHandler {
                 .handovers
                 .get(&number(&args[2])?)
                 .map_or(Reply::NullArray, Handover::to_reply)),
-            _ => Ok(state
-                .committee
-                .to_reply(self.shared.look().identity.cluster.unwrap_or(0))),
+            _ => {
+                let status = CommitteeStatus {
+                    cluster: self.shared.look().identity.cluster.unwrap_or(0),
+                    committee: state.committee.clone(),
+                    is_changing: state.pending.is_some(),
+                };
+                Ok(status.to_reply())
+            }
         }
     }
 

@@ -21,13 +21,13 @@ fn addresses(nodes: impl IntoIterator<Item = u8>) -> BTreeSet<attestation::Addre
 
 fn attesting(nodes: NodeId) -> Cluster {
     let mut cluster = founded_by(nodes);
-    cluster.carry_out(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(Some("a/".into())));
     (1..=nodes).for_each(|node| cluster.register(node));
     cluster
 }
 
 impl Cluster {
-    fn carry_out(&mut self, order: Order) {
+    fn obey(&mut self, order: Order) {
         let answer = self.order(order);
         assert!(matches!(answer, Answer::Done(_)), "{answer:?}");
         self.pass(1000);
@@ -60,9 +60,9 @@ impl Cluster {
 
     fn add_voter(&mut self, node: NodeId) {
         start(self, node);
-        self.carry_out(Order::Add(node, member(node)));
+        self.obey(Order::Add(node, member(node)));
         self.register(node);
-        self.carry_out(Order::Promote(node));
+        self.obey(Order::Promote(node));
     }
 
     fn claim(&mut self, key: &'static str) -> Result<Claim, Reply> {
@@ -100,7 +100,7 @@ fn only_short_values_under_the_prefix_are_attested() {
         cluster.pass(100);
         assert_eq!(cluster.claim("a/1").is_ok(), fits);
     }
-    cluster.carry_out(Order::Attest(None));
+    cluster.obey(Order::Attest(None));
     assert_eq!(cluster.claim("a/2"), Err(Reply::error(ATTESTATION_IS_OFF)));
 }
 
@@ -133,6 +133,21 @@ fn handover_needs_a_quorum_of_the_old_committee_and_never_changes() {
 }
 
 #[test]
+fn new_server_gets_the_same_committee_from_the_whole_log() {
+    let keep_log =
+        |settings: &mut replica::Settings| settings.member = Some(member(settings.raft.id));
+    let mut cluster = Cluster::of(3, 1..=3, keep_log);
+    cluster.obey(Order::Attest(Some("a/".into())));
+    (1..=3).for_each(|node| cluster.register(node));
+    cluster.add_voter(4);
+    assert_eq!(cluster.snapshots, 0);
+    assert_eq!(
+        *cluster.servers[&4].machine().attestation(),
+        cluster.attestation()
+    );
+}
+
+#[test]
 fn voter_is_not_removed_while_the_committee_needs_it() {
     let mut cluster = attesting(3);
     let leaving = cluster.follower();
@@ -141,26 +156,41 @@ fn voter_is_not_removed_while_the_committee_needs_it() {
     cluster.add_voter(4);
     assert_eq!(cluster.order(Order::Remove(leaving)), refused);
     cluster.approve(1, 1..=3);
-    cluster.carry_out(Order::Remove(leaving));
+    cluster.obey(Order::Remove(leaving));
+}
+
+#[test]
+fn voters_that_cannot_sign_do_not_count_for_a_removal() {
+    let mut cluster = attesting(5);
+    let others: Vec<NodeId> = (1..=5).filter(|node| *node != cluster.leader()).collect();
+    let (leaving, broken) = (others[0], others[1]);
+    let refused = Answer::MembershipError(MembershipError::NeededToSign(leaving));
+    cluster.attest(broken, &AttestRequest::KeyLost);
+    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
+    cluster.register(broken);
+    assert!(cluster.attestation().lost_keys.is_empty());
+    cluster.cut_off.insert(broken);
+    assert_eq!(cluster.order(Order::Remove(leaving)), refused);
+    cluster.obey(Order::Remove(broken));
 }
 
 #[test]
 fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
     let mut cluster = attesting(3);
     let before = cluster.attestation();
-    cluster.carry_out(Order::Attest(None));
-    cluster.carry_out(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(None));
+    cluster.obey(Order::Attest(Some("a/".into())));
     assert_eq!(cluster.attestation(), before);
 
-    cluster.carry_out(Order::Attest(None));
-    cluster.carry_out(Order::Remove(cluster.follower()));
-    cluster.carry_out(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(None));
+    cluster.obey(Order::Remove(cluster.follower()));
+    cluster.obey(Order::Attest(Some("a/".into())));
     let state = cluster.attestation();
     assert_eq!(
         (state.committee.epoch, state.committee.members.len()),
         (2, 2)
     );
-    assert!(state.handovers.is_empty() && state.pending.is_none());
+    assert!(state.pending.is_none());
 }
 
 #[test]

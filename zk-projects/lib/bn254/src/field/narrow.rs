@@ -1,0 +1,73 @@
+//! Montgomery multiplication for WebAssembly, which has neither a carry flag nor a product of 128 bits.
+//!
+//! The factors are split into nine limbs of 29 bits. A sum of 18 products of such limbs fits into 64 bits, so the inner loop needs no carries.
+
+use ark_ff::{BigInt, BigInteger, Fp256, MontBackend, MontConfig};
+
+const LIMBS: usize = 9;
+const BITS: usize = 29;
+const MASK: u64 = (1 << BITS) - 1;
+/// The loop divides by 2^261, but arkworks' form needs a division by 2^256. So one factor is shifted left by this many bits.
+const EXCESS: usize = LIMBS * BITS - 256;
+
+/// Returns `a * b`. The modulus must be below 2^254.
+#[inline(always)]
+pub(super) fn product<M: MontConfig<4>>(
+    a: &Fp256<MontBackend<M, 4>>,
+    b: &Fp256<MontBackend<M, 4>>,
+) -> Fp256<MontBackend<M, 4>> {
+    let (a, b, modulus) = (
+        split(&a.0.0, 0),
+        split(&b.0.0, EXCESS),
+        const { split(&M::MODULUS.0, 0) },
+    );
+    let mut sum = [0; LIMBS];
+    for limb in a {
+        // Add a multiple of the modulus that makes the lowest limb 0, and drop this limb.
+        let lowest = sum[0] + limb * b[0];
+        let factor = lowest.wrapping_mul(M::INV) & MASK;
+        for index in 1..LIMBS {
+            sum[index - 1] = sum[index] + limb * b[index] + factor * modulus[index];
+        }
+        sum[0] += (lowest + factor * modulus[0]) >> BITS;
+        sum[LIMBS - 1] = 0;
+    }
+    // The result is below 1.25 times the modulus.
+    let mut result = join(sum);
+    if result >= M::MODULUS {
+        result.sub_with_borrow(&M::MODULUS);
+    }
+    Fp256::new_unchecked(result)
+}
+
+/// Returns the limbs of `words << shift`.
+#[inline(always)]
+const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
+    let (mut limbs, mut index) = ([words[0] << shift & MASK; LIMBS], 1);
+    while index < LIMBS {
+        let (word, bit) = ((index * BITS - shift) / 64, (index * BITS - shift) % 64);
+        let high = if bit + BITS > 64 && word < 3 {
+            words[word + 1] << (64 - bit)
+        } else {
+            0
+        };
+        limbs[index] = (words[word] >> bit | high) & MASK;
+        index += 1;
+    }
+    limbs
+}
+
+/// Returns the number with these limbs, which may have more than 29 bits.
+#[inline(always)]
+fn join(limbs: [u64; LIMBS]) -> BigInt<4> {
+    let (mut words, mut carry) = ([0; 4], 0);
+    for (index, limb) in limbs.into_iter().enumerate() {
+        let (word, bit, value) = (index * BITS / 64, index * BITS % 64, (limb + carry) & MASK);
+        carry = (limb + carry) >> BITS;
+        words[word] |= value << bit;
+        if bit + BITS > 64 && word < 3 {
+            words[word + 1] |= value >> (64 - bit);
+        }
+    }
+    BigInt(words)
+}
