@@ -44,9 +44,11 @@ contract Pass {
         accountOf[pseudonym] = msg.sender;
         emit Entered(pseudonym, msg.sender);
         list.requireValid(root);
-        // This is verifier.verify(proof, inputs) without the cost of an array: the arguments are two offsets, the inputs, and the proof.
+        // This is verifier.verify(proof, inputs) without the cost of an array. `head` has 320 bytes: the offsets of proof and inputs, the
+        // number of inputs, the inputs, and the length of the proof. The selector goes before it, and the proof after it.
         uint256[10] memory head = [288, 64, 6, root, pseudonym, scope(), bornUntil(), regions, contextOf(msg.sender), proof.length];
         (IVerifier target, uint256 selector) = (verifier, uint32(IVerifier.verify.selector));
+        // This block overwrites memory, and ends the whole call. No statement may follow it.
         assembly {
             mstore(sub(head, 32), selector)
             calldatacopy(add(head, 320), proof.offset, proof.length)

@@ -88,6 +88,7 @@ artifacts! {
     VALIDIUM = "Validium": "A rollup whose operator may keep transfers secret, for demonstrations.";
     LIGHT_CLIENT = "LightClient": "Values from a cluster, signed by its nodes.";
     ROOT_IMPORTER = "RootImporter": "The root of a list that a cluster stores.";
+    CREATOR = "Creator": "A contract that creates another one at an address which anyone can check.";
     BOUNTY = "Bounty": "Rewards for secrets: the contract of new projects.";
     VERIFIER_1 = "Verifier1": "The template of a verifier with one public input.";
     VERIFIER_2 = "Verifier2": "The template of a verifier with two public inputs.";

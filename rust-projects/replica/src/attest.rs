@@ -97,18 +97,43 @@ pub struct Attestation {
 }
 
 impl Attestation {
-    /// Returns whether the committee, and each committee that may follow it, could still sign after the removal of one of `voters` voters.
-    /// `responding` are the other voters that answer the leader.
+    /// Checks that the servers sign claims about `key`.
+    ///
+    /// # Errors
+    /// The reply for the client.
+    pub fn admit(&self, key: &[u8]) -> Result<(), Reply> {
+        let prefix = self
+            .prefix
+            .as_ref()
+            .ok_or(Reply::error(ATTESTATION_IS_OFF))?;
+        if key.starts_with(prefix) && key.len() <= MAX_ATTESTED_BYTES {
+            return Ok(());
+        }
+        Err(Reply::error(format!(
+            "ERR this cluster attests only keys that begin with '{}' and have up to {MAX_ATTESTED_BYTES} bytes",
+            prefix.escape_ascii()
+        )))
+    }
+
+    /// Returns true if attestation is on, and all voters have registered once.
+    pub(crate) fn has_committee(&self) -> bool {
+        self.prefix.is_some() && !self.committee.members.is_empty()
+    }
+
+    /// Returns the address of a server's key, unless the server has none or has lost it.
+    pub(crate) fn key_of(&self, node: NodeId) -> Option<&Address> {
+        self.signers
+            .get(&node)
+            .filter(|_| !self.lost_keys.contains(&node))
+    }
+
+    /// Returns whether the committee, and each committee that may follow it, could still sign after the removal of a voter. `voters` is their
+    /// number before the removal, and `responding` are the remaining ones that answer the leader.
     pub(crate) fn survives_removal(&self, voters: usize, responding: &BTreeSet<NodeId>) -> bool {
-        let able = || {
-            responding
-                .difference(&self.lost_keys)
-                .filter_map(|node| self.signers.get(node))
-        };
+        let able = || responding.iter().filter_map(|&node| self.key_of(node));
         let pending = self.pending.iter().map(|handover| &handover.members);
         let mut committees = pending.chain([&self.committee.members]);
-        self.prefix.is_none()
-            || self.committee.members.is_empty()
+        !self.has_committee()
             || (able().count() >= quorum(voters)
                 && committees.all(|members| has_quorum(members, able())))
     }
@@ -263,6 +288,17 @@ impl Machine {
         position.ok().map(|position| self.claims[position].1)
     }
 
+    /// Applies a log entry that turns attestation on or off.
+    pub(crate) fn set_prefix(
+        &mut self,
+        prefix: Option<Bytes>,
+        members: Configuration,
+        batch: &mut Batch,
+    ) {
+        self.own.configuration = members;
+        self.change_attestation(batch, |state| state.prefix = prefix);
+    }
+
     /// Applies `change` to the state of attestation, and lets the committee follow the voters.
     pub(crate) fn change_attestation(
         &mut self,
@@ -272,7 +308,7 @@ impl Machine {
         let mut state = Attestation::clone(&self.attestation);
         change(&mut state);
         state.follow(&self.own.configuration);
-        if state.prefix.is_none() {
+        if state.prefix != self.attestation.prefix {
             self.claims = RecentClaims::new();
         }
         if state != *self.attestation {
@@ -289,16 +325,7 @@ impl Machine {
         reader: &dyn Reader,
         batch: &mut Batch,
     ) -> Result<Reply, MachineError> {
-        let Some(prefix) = &self.attestation.prefix else {
-            return Ok(Reply::error(ATTESTATION_IS_OFF));
-        };
         match request {
-            AttestRequest::Claim(key) if !key.starts_with(prefix) => {
-                let prefix = prefix.escape_ascii();
-                return Ok(Reply::error(format!(
-                    "ERR this cluster attests only keys that begin with '{prefix}'"
-                )));
-            }
             AttestRequest::Claim(key) => return self.claim(key, index, reader),
             AttestRequest::Register(address) => self.change_attestation(batch, |state| {
                 if *state.signers.entry(node).or_insert(address) == address {
@@ -306,7 +333,7 @@ impl Machine {
                 }
             }),
             AttestRequest::KeyLost => {
-                self.change_attestation(batch, |state| state.lost_keys.extend([node]))
+                self.change_attestation(batch, |state| state.lost_keys.extend([node]));
             }
             AttestRequest::Approve(epoch, signature) => {
                 self.change_attestation(batch, |state| state.approve(node, epoch, signature));
@@ -331,9 +358,12 @@ impl Machine {
             commands::execute(&command, &context, &mut Batch::new())
         };
         let fits = |reply| matches!(reply, Reply::Integer(len) if len <= MAX_ATTESTED_BYTES as i64);
-        if key.len() > MAX_ATTESTED_BYTES || !fits(read("STRLEN")?) {
+        if let Err(refusal) = self.attestation.admit(&key) {
+            return Ok(refusal);
+        }
+        if !fits(read("STRLEN")?) {
             return Ok(Reply::error(format!(
-                "ERR only keys and values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
+                "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
             )));
         }
         let value = match read("GET")? {

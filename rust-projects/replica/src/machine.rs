@@ -120,6 +120,16 @@ pub(crate) struct Effects {
     read_bytes: usize,
 }
 
+impl Effects {
+    /// Adds the result of a request about attestation. `awaited` is its id if a client of this server waits for the reply.
+    fn attested(&mut self, awaited: Option<RequestId>, reply: Reply) {
+        self.read_bytes += ATTESTATION_BYTES;
+        let replies = vec![reply];
+        self.requests
+            .extend(awaited.map(|origin| Applied { origin, replies }));
+    }
+}
+
 /// The metadata that the state machine stores in addition to the users' data.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct MachineMetadata {
@@ -414,19 +424,8 @@ impl Machine {
                     effects.read_bytes += EXPIRY_READ_BYTES;
                 }
             }
-            Body::Check { at, noted } => {
-                let index = entry.id.index;
-                // `noted` is the leader's hash at entry `at`. Compare it with this server's hash at the previous check, but only if that check is
-                // also entry `at`.
-                if at == self.own.noted.0 && noted != self.own.noted.1 {
-                    return Err(MachineError::Diverged { index });
-                }
-                self.own.noted = (index, self.own.hash);
-            }
-            Body::Attest(prefix, members) => {
-                self.own.configuration = members;
-                self.change_attestation(batch, |state| state.prefix = prefix);
-            }
+            Body::Check { at, noted } => self.check_hash(entry.id.index, at, noted)?,
+            Body::Attest(prefix, members) => self.set_prefix(prefix, members, batch),
             Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {
@@ -445,16 +444,9 @@ impl Machine {
                     match AttestRequest::decode(&request) {
                         None => self.request(entry, &request, awaited, reader, batch, effects)?,
                         Some(request) => {
-                            let replies = vec![self.attest(
-                                request,
-                                (origin.node, entry.id.index),
-                                reader,
-                                batch,
-                            )?];
-                            effects.read_bytes += ATTESTATION_BYTES;
-                            effects
-                                .requests
-                                .extend(awaited.map(|origin| Applied { origin, replies }));
+                            let reply =
+                                self.attest(request, (origin.node, entry.id.index), reader, batch)?;
+                            effects.attested(awaited, reply);
                         }
                     }
                 }
@@ -479,6 +471,16 @@ impl Machine {
                 effects.decided.push((entry.id, is_good));
             }
         }
+        Ok(())
+    }
+
+    /// Applies a [`Body::Check`] in the entry `index`. `noted` is the leader's hash at entry `at`.
+    fn check_hash(&mut self, index: Index, at: Index, noted: u64) -> Result<(), MachineError> {
+        // Compare only if this server's previous check is also entry `at`.
+        if at == self.own.noted.0 && noted != self.own.noted.1 {
+            return Err(MachineError::Diverged { index });
+        }
+        self.own.noted = (index, self.own.hash);
         Ok(())
     }
 

@@ -83,9 +83,12 @@ pub enum MembershipError {
     },
     /// After the removal of this voter, too few members of the signing committee would be left to hand over to the next committee.
     #[error(
-        "without node {0}, too few nodes could sign for light clients. First promote the replacement, and start or remove the nodes that are down or have lost their SIGNING_KEY. To remove the node anyway, run `kvs-admin cluster attest --off`: the light clients may then stop for good"
+        "without node {0}, at most two thirds of the voting nodes could sign for light clients. Promote its replacement first, and start the nodes that are down. If nodes are lost for good and none of them can be removed, run `kvs-admin cluster attest --off`; you then need a new contract"
     )]
     NeededToSign(NodeId),
+    /// The learner would join the signing committee, but does not respond or has no key.
+    #[error("node {0} cannot sign for light clients yet; start it, check its log, and try again")]
+    CannotSign(NodeId),
     /// The command needs a newer cluster version.
     #[error("this command needs cluster version {0}; upgrade all nodes of the cluster")]
     NeedsVersion(Version),
@@ -194,7 +197,9 @@ impl Replica {
         client: Client,
         prefix: Option<Bytes>,
     ) -> Result<(), MachineError> {
-        if self.required_version() < Version::V0_2 {
+        // An upgrade that this leader has proposed in its current term is in the log before the new entry.
+        let is_upgrading = self.proposed_version.0 == self.core.hard_state().term;
+        if self.machine.version() < Version::V0_2 && !is_upgrading {
             self.decline(client, MembershipError::NeedsVersion(Version::V0_2));
             return Ok(());
         }
@@ -265,7 +270,13 @@ impl Replica {
             return Err(MembershipError::Behind { node, behind });
         }
         voters.insert(node);
-        self.check_majority(&voters, round)?;
+        let responding = self.check_majority(&voters, round)?;
+        let attestation = self.machine.attestation();
+        if attestation.has_committee()
+            && !(responding.contains(&node) && attestation.key_of(node).is_some())
+        {
+            return Err(MembershipError::CannotSign(node));
+        }
         Ok(Input::Change { voters, learners })
     }
 
@@ -350,9 +361,14 @@ impl Replica {
             }
             (Ok(input), Change::Promote(_)) => self.order(order.client, input)?,
             (Ok(input), Change::Remove(node)) => self.remove(order.client, node, input)?,
-            (Err(MembershipError::NoMajority { .. } | MembershipError::NeededToSign(_)), _)
-                if self.now.time < order.given_up =>
-            {
+            (
+                Err(
+                    MembershipError::NoMajority { .. }
+                    | MembershipError::NeededToSign(_)
+                    | MembershipError::CannotSign(_),
+                ),
+                _,
+            ) if self.now.time < order.given_up => {
                 self.orders.push(order);
             }
             (Err(why), _) => self.decline(order.client, why),

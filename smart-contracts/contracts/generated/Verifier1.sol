@@ -48,7 +48,12 @@ contract Verifier1 {
     uint256 private constant IC1_Y = 0x6f4c81720417011e5d072f78e2a5d3523adeda7deb63f33f733a1a38eb65d759;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0) public view {
+    function verify(uint256[8] calldata proof, uint256 input0) external view {
+        verifyAndReturn(proof, input0);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -106,7 +111,7 @@ contract Verifier1 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0]);
+        verifyAndReturn(points, inputs[0]);
     }
 
     /// Returns the number of public inputs.

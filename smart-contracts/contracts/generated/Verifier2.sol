@@ -50,7 +50,12 @@ contract Verifier2 {
     uint256 private constant IC2_Y = 0x4f5f82e51cfd1f5e243e930ef34e658714e18ea35c0caf99c6c751b2199000b4;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1) public view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1) external view {
+        verifyAndReturn(proof, input0, input1);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0, uint256 input1) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -114,7 +119,7 @@ contract Verifier2 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0], inputs[1]);
+        verifyAndReturn(points, inputs[0], inputs[1]);
     }
 
     /// Returns the number of public inputs.

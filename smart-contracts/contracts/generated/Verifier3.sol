@@ -52,7 +52,12 @@ contract Verifier3 {
     uint256 private constant IC3_Y = 0x777b07829a92c4c04f76b717d27758fec27d0aa536f5093585080fa85602d92b;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2) public view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2) external view {
+        verifyAndReturn(proof, input0, input1, input2);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -122,7 +127,7 @@ contract Verifier3 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0], inputs[1], inputs[2]);
+        verifyAndReturn(points, inputs[0], inputs[1], inputs[2]);
     }
 
     /// Returns the number of public inputs.

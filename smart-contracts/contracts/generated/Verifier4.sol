@@ -54,7 +54,12 @@ contract Verifier4 {
     uint256 private constant IC4_Y = 0x1325eb18527f9f40d5d5eae100a22d3226944f0b60d4e8d66907a29afd94e0e0;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3) public view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3) external view {
+        verifyAndReturn(proof, input0, input1, input2, input3);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -130,7 +135,7 @@ contract Verifier4 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0], inputs[1], inputs[2], inputs[3]);
+        verifyAndReturn(points, inputs[0], inputs[1], inputs[2], inputs[3]);
     }
 
     /// Returns the number of public inputs.

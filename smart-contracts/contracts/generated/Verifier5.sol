@@ -56,7 +56,12 @@ contract Verifier5 {
     uint256 private constant IC5_Y = 0x20dd724b5d3c85e57791b9f3d62be670cf994bff72aabe2094966d59a7c89553;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4) public view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4) external view {
+        verifyAndReturn(proof, input0, input1, input2, input3, input4);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -138,7 +143,7 @@ contract Verifier5 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0], inputs[1], inputs[2], inputs[3], inputs[4]);
+        verifyAndReturn(points, inputs[0], inputs[1], inputs[2], inputs[3], inputs[4]);
     }
 
     /// Returns the number of public inputs.

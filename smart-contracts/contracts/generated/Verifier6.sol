@@ -58,7 +58,12 @@ contract Verifier6 {
     uint256 private constant IC6_Y = 0xceb918dae5681ec2f7b76077b9a91cd305285245a5d548ea3d68cc2ec9e6b17e;
 
     /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4, uint256 input5) public view {
+    function verify(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4, uint256 input5) external view {
+        verifyAndReturn(proof, input0, input1, input2, input3, input4, input5);
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof, uint256 input0, uint256 input1, uint256 input2, uint256 input3, uint256 input4, uint256 input5) private view {
         // This block never returns to Solidity code, so it can overwrite memory from address 0 on:
         // 0x000 -A, 0x040 B; 0x0c0 alpha, 0x100 beta; 0x180 sum, 0x1c0 gamma; 0x240 C, 0x280 delta.
         assembly {
@@ -146,7 +151,7 @@ contract Verifier6 {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points, inputs[0], inputs[1], inputs[2], inputs[3], inputs[4], inputs[5]);
+        verifyAndReturn(points, inputs[0], inputs[1], inputs[2], inputs[3], inputs[4], inputs[5]);
     }
 
     /// Returns the number of public inputs.

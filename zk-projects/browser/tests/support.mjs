@@ -11,7 +11,7 @@ import { chromium } from "playwright-core";
 
 /** The working directory of all commands. */
 export const place = mkdtempSync(join(tmpdir(), "pages-"));
-const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: place, ...variables } });
+const options = (variables) => ({ cwd: place, env: { PATH: process.env.PATH, XDG_CACHE_HOME: place, XDG_STATE_HOME: place, ...variables } });
 const servers = [];
 process.on("exit", () => {
   servers.forEach((server) => server.kill());

@@ -25,6 +25,8 @@ Examples:
   zk-prove light follow --node 127.0.0.1:4003
   zk-prove light demo";
 
+const STUCK: &str = "the handover to the next committee lacks signatures: start the nodes that are down, check their logs, and try again";
+
 /// Name of the contract.
 const NAME: &str = "light";
 
@@ -107,10 +109,7 @@ impl Application for App {
                 client.follow(devnet, cluster, current.committee.epoch)?;
                 match current.is_changing {
                     false => Report::new(&client.status()),
-                    true => Err(Error::new(format_args!(
-                        "{}The next handover still lacks signatures: start the nodes that are down, and try again",
-                        client.status()
-                    ))),
+                    true => Err(Error::new(format_args!("{STUCK}\n{}", client.status()))),
                 }
             }),
             Command::Prove { place, key } => place.run(checked_keys, |devnet, cluster| {
@@ -146,6 +145,9 @@ impl LightClient {
             ));
         }
         let first = cluster.settled_committee()?;
+        if first.is_changing {
+            return Err(Error::new(STUCK));
+        }
         devnet.deploy(
             NAME,
             &LIGHT_CLIENT.creation_code(),

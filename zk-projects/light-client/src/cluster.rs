@@ -1,5 +1,6 @@
 //! Requests to the nodes of a cluster, over the Redis protocol.
 
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -16,7 +17,7 @@ const HANDOVER_TIME: Duration = Duration::from_secs(10);
 const MAX_NODES: usize = 64;
 
 /// A cluster, which is reached through one of its nodes.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Cluster {
     /// The node's address for Redis clients, as `host:port`.
     pub node: String,
@@ -81,22 +82,36 @@ impl Cluster {
     pub fn signatures(&self, claim: &Claim) -> Result<Vec<Answer>> {
         let mut nodes = self.ask(&self.node, &[b"CLUSTER", b"NODES"], nodes)?;
         nodes.sort();
-        let request: &[&[u8]] = &[b"ATTEST", b"SIGN", &claim.index.to_string().into_bytes()];
-        let answer = |(node, addr): (u64, String)| Answer {
-            node,
-            signature: self.ask(&addr, request, Signature::from_reply),
-            addr,
+        let deadline = Instant::now() + TIMEOUT;
+        let ask = |(node, addr, is_down): (u64, String, bool)| {
+            let (sender, receiver) = mpsc::channel();
+            let (cluster, to, index) = (self.clone(), addr.clone(), claim.index.to_string());
+            thread::spawn(move || {
+                sender.send(match is_down && cluster.password.is_some() {
+                    // Any program can have taken over the port, and would get the password.
+                    true => Err(Error::new("the cluster reports that the node is down")),
+                    false => cluster.ask(
+                        &to,
+                        &[b"ATTEST", b"SIGN", index.as_bytes()],
+                        Signature::from_reply,
+                    ),
+                })
+            });
+            (node, addr, receiver)
         };
-        Ok(thread::scope(|scope| {
-            let asking: Vec<_> = nodes
-                .into_iter()
-                .map(|node| scope.spawn(move || answer(node)))
-                .collect();
-            asking
-                .into_iter()
-                .filter_map(|thread| thread.join().ok())
-                .collect()
-        }))
+        let asked: Vec<_> = nodes.into_iter().map(ask).collect();
+        let answers = asked.into_iter().map(|(node, addr, receiver)| {
+            let received =
+                receiver.recv_timeout(deadline.saturating_duration_since(Instant::now()));
+            let signature =
+                received.unwrap_or_else(|_| Err(Error::new("the node did not answer in time")));
+            Answer {
+                node,
+                addr,
+                signature,
+            }
+        });
+        Ok(answers.collect())
     }
 
     /// Sends one request to the node at `addr`. `read` returns `None` if the reply has the wrong form.
@@ -131,8 +146,8 @@ impl Cluster {
     }
 }
 
-/// Reads numbers and addresses from the reply to CLUSTER NODES, whose lines begin with `number host:port@port`.
-fn nodes(reply: &Reply) -> Option<Vec<(u64, String)>> {
+/// Returns the number and the address of each node, and whether it is down. The lines of CLUSTER NODES begin with `number host:port@port`.
+fn nodes(reply: &Reply) -> Option<Vec<(u64, String, bool)>> {
     let Reply::Bulk(text) = reply else {
         return None;
     };
@@ -142,6 +157,7 @@ fn nodes(reply: &Reply) -> Option<Vec<(u64, String)>> {
         Some((
             number.parse().ok().filter(|_| is_printable)?,
             addr.to_owned(),
+            line.contains("disconnected"),
         ))
     };
     str::from_utf8(text)

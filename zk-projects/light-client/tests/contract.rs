@@ -235,6 +235,11 @@ fn root_in_the_cluster_becomes_the_root_of_a_list() {
         it.chain.view(SENDER, list, &Roots::rootCall {}).unwrap(),
         second
     );
+    it.chain.skip_time(601);
+    assert_reverts(
+        it.chain.call(SENDER, importer, U256::ZERO, &update),
+        &RootImporter::ClaimTooOld,
+    );
 }
 
 #[test]

@@ -25,11 +25,14 @@ use crate::step::Account;
 
 /// Maximum number of changes in one transaction, which then stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;
-/// Maximum number of pending transfers that a plan reads, and that it verifies. They limit the time that a full store costs.
+/// Maximum number of pending transfers that a plan reads.
 const MAX_READ: usize = 1 << 16;
+/// Maximum number of pending transfers that a plan verifies. Checking a signature takes much longer than reading it.
 const MAX_VERIFIED: usize = 1_024;
-/// Maximum length of a key without its prefix, in bytes.
-const MAX_KEY_BYTES: usize = 32;
+/// Length of a valid key at most, in bytes.
+const MAX_KEY_BYTES: usize = 128;
+/// A scan ends after this many bytes of longer keys, which only an attacker writes. A plan deletes them, so the next scan gets further.
+const MAX_LONG_KEY_BYTES: usize = 16 << 20;
 /// A scan may take this long, and a further [`TIME_PER_ENTRY`] for each entry. The directory is locked meanwhile, so users cannot leave.
 const SCAN_TIME: Duration = Duration::from_secs(5);
 const TIME_PER_ENTRY: Duration = Duration::from_micros(200);
@@ -44,6 +47,8 @@ pub struct Store<E> {
     engine: E,
     domain: Fr,
     clock: fn() -> Instant,
+    /// Maximum number of stored signatures that are read. Some of them belong to cancelled transfers.
+    max_signed: usize,
 }
 
 /// An error from [`Store`].
@@ -58,9 +63,6 @@ pub enum OperatorError {
     /// The engine has exceeded the time limit of a scan.
     #[error("the store answers too slowly")]
     TooSlow,
-    /// The engine has returned a key that is too long.
-    #[error("the store contains a key that the rollup has not written")]
-    ForeignKey,
 }
 
 /// The work that waits for the operator.
@@ -72,7 +74,7 @@ pub struct Plan {
     pub orders: Vec<Order>,
     /// The accounts after all orders.
     pub outcome: Accounts,
-    /// The senders of the further pending transfers, which a later plan will verify.
+    /// The senders that may have further pending transfers, which a later plan will verify.
     pub postponed: Vec<u16>,
 }
 
@@ -116,6 +118,7 @@ impl<E: Engine> Store<E> {
             engine,
             domain: ledger.domain,
             clock: Instant::now,
+            max_signed: MAX_READ + 2 * ledger.batches.len() * ledger.batch_size,
         }
     }
 
@@ -147,7 +150,7 @@ impl<E: Engine> Store<E> {
     ///
     /// [`OperatorError`].
     pub fn transfers(&self) -> Result<Vec<Transfer>, OperatorError> {
-        let entries = self.scan("signed", usize::MAX, |key, value| {
+        let entries = self.scan("signed", self.max_signed, |key, value| {
             read_transfer(key.get(..SENDER_AND_NONCE)?, value)
         })?;
         Ok(entries
@@ -184,6 +187,11 @@ impl<E: Engine> Store<E> {
             ..
         } = Plan::of_queue(self.state(ledger)?, ledger)?;
         let mut pending = self.scan("pending", MAX_READ, read_transfer)?;
+        // The scan goes by sender, so it may have missed transfers of its last sender and of all later ones.
+        let last = pending
+            .get(MAX_READ - 1)
+            .map(|(_, transfer)| transfer.map_or(0, |it| it.operation.from));
+        let unread = last.into_iter().flat_map(|first| first..=u16::MAX);
         // The senders take turns. In each turn, the sender whose last transfer is the oldest comes first.
         let senders = ledger.operations().map(|(operation, _)| operation.from);
         let last_served: HashMap<u16, usize> = senders.zip(0..).collect();
@@ -225,7 +233,7 @@ impl<E: Engine> Store<E> {
             state,
             orders,
             outcome,
-            postponed: postponed.collect(),
+            postponed: postponed.chain(unread).collect(),
         })
     }
 
@@ -288,21 +296,23 @@ impl<E: Engine> Store<E> {
         let entries = self
             .engine
             .scan(&KeyRange::prefix(&prefix), Direction::Forward);
-        let entries = entries.take(limit).map(|entry| {
+        let (mut found, mut long_key_bytes) = (Vec::new(), 0);
+        for entry in entries.take(limit) {
             let (key, value) = entry?;
             deadline += TIME_PER_ENTRY;
             if (self.clock)() > deadline {
                 return Err(OperatorError::TooSlow);
             }
-            if key.len() > prefix.len() + MAX_KEY_BYTES {
-                return Err(OperatorError::ForeignKey);
-            }
-            Ok((
+            found.push((
                 key.to_vec(),
                 read(key.get(prefix.len()..).unwrap_or_default(), &value),
-            ))
-        });
-        entries.collect()
+            ));
+            long_key_bytes += key.len().saturating_sub(MAX_KEY_BYTES);
+            if long_key_bytes > MAX_LONG_KEY_BYTES {
+                break;
+            }
+        }
+        Ok(found)
     }
 
     /// Sets keys, and deletes those without a value.

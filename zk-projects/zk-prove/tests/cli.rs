@@ -42,6 +42,7 @@ fn command_in(directory: &Path, command: &str) -> Command {
         .args(command.split_whitespace())
         .current_dir(directory)
         .env("XDG_CACHE_HOME", directory.join("cache"))
+        .env("XDG_STATE_HOME", directory.join("state"))
         .env_remove("ZK_PROVE_DIR");
     program
 }

@@ -19,6 +19,7 @@ use replica::{
     Actions, Answer, Client, Event, Job, MachineError, Now, OpenError, Order, PeerMessage, Replica,
     Request, StateEngine, Stop,
 };
+use tokio::sync::oneshot;
 
 use super::cluster_state::{Leadership, Shared, TikvClock};
 use super::events::Observer;
@@ -320,14 +321,10 @@ impl Node {
                     self.flushed(&engine, index, synced)?;
                 }
                 // The receiver of a status, report or export may have given up.
-                NodeRequest::Status(answer) => {
-                    drop(answer.send((self.status(), self.data_status())));
-                }
+                NodeRequest::Status(answer) => drop(answer.send(self.full_status())),
                 NodeRequest::Report(answer) => drop(answer.send(self.report())),
                 NodeRequest::Export(answer) => drop(answer.send(self.replica.machine().export())),
-                NodeRequest::Claim(index, answer) => {
-                    let _ = answer.send(self.replica.machine().claim_message(index));
-                }
+                NodeRequest::Claim(index, answer) => self.tell_claim(index, answer),
                 NodeRequest::Executed(result) => self.step(Event::Executed(result))?,
                 NodeRequest::Removed => self.step(Event::Removed)?,
                 NodeRequest::Stop => self.step(Event::Stop)?,
@@ -632,6 +629,15 @@ impl Node {
             hash: self.replica.machine().hash(),
             clock_skew_ms: self.replica.clock_skew_ms(),
         }
+    }
+
+    fn full_status(&mut self) -> (Status, DataStatus) {
+        (self.status(), self.data_status())
+    }
+
+    fn tell_claim(&self, index: Index, answer: oneshot::Sender<Option<attestation::Hash>>) {
+        // The client may have disconnected.
+        let _ = answer.send(self.replica.machine().claim_message(index));
     }
 
     /// Returns the figures for INFO. Computing them can take milliseconds, so a flood of requests shares one result until the data changes.

@@ -2,7 +2,7 @@
 //!
 //! `ark-ff` reduces its results with branches, which the processor often predicts wrongly, and it uses the instructions of ADX only if the
 //! whole program is compiled for them. On x86-64, this module has no such branches, and detects ADX when the program runs. WebAssembly
-//! has a multiplication of its own. On other processors, the module calls `ark-ff`.
+//! has code of its own. On other processors, the module calls `ark-ff`.
 
 #[cfg(any(test, target_family = "wasm"))]
 mod narrow;
@@ -42,23 +42,6 @@ pub trait Arithmetic: Field {
 
 #[cfg(not(any(target_arch = "x86_64", target_family = "wasm")))]
 impl<P: ark_ff::FpConfig<4>> Arithmetic for ark_ff::Fp256<P> {}
-
-// These functions are not generic, so that they are optimised for speed even if the caller is optimised for size.
-#[cfg(target_family = "wasm")]
-impl Arithmetic for ark_bn254::Fq {
-    #[inline(never)]
-    fn times(&self, other: &Self) -> Self {
-        narrow::product(self, other)
-    }
-}
-
-#[cfg(target_family = "wasm")]
-impl Arithmetic for ark_bn254::Fr {
-    #[inline(never)]
-    fn times(&self, other: &Self) -> Self {
-        narrow::product(self, other)
-    }
-}
 
 /// An element is `c0 + c1 i`, with `i^2 = -1`.
 impl Arithmetic for Fq2 {
@@ -127,12 +110,17 @@ mod tests {
     }
 
     #[test]
-    fn product_for_webassembly_matches_arkworks() {
+    fn code_for_webassembly_matches_arkworks() {
         fn check<M: MontConfig<4>>(samples: &[Fp256<MontBackend<M, 4>>]) {
             for a in samples {
-                samples
-                    .iter()
-                    .for_each(|b| assert_eq!(narrow::product(a, b), *a * b));
+                for b in samples {
+                    let results = [
+                        narrow::sum(a, b),
+                        narrow::difference(a, b),
+                        narrow::product(a, b),
+                    ];
+                    assert_eq!(results, [*a + b, *a - b, *a * b]);
+                }
             }
         }
         check(&samples::<ark_bn254::FqConfig>());

@@ -63,7 +63,7 @@ impl DevnetArgs {
         let devnet = Devnet::open(self.directory(), checked_keys, store)?;
         if crate::is_ahead(devnet.chain(), crate::now()) {
             static WARNING: Once = Once::new();
-            let text = "WARNING: the chain's time is ahead of this machine's clock. Until the clock catches up, no vote ends and no delay passes.";
+            let text = "WARNING: the chain's time is ahead of this machine's clock. It stands still until the clock catches up, so deadlines on the chain do not pass.";
             WARNING.call_once(|| command_line::print_to_stderr(text));
         }
         Ok(devnet)

@@ -14,7 +14,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
-use alloy_primitives::{Address, U256, address};
+use alloy_primitives::{Address, B256, Bytes, U256, address};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
@@ -22,7 +22,7 @@ use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::R1csCircuit;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
-use smart_contracts::contracts::{Artifact, describe_revert};
+use smart_contracts::contracts::{Artifact, CREATOR, describe_revert};
 use smart_contracts::verifier;
 use storage::Engine;
 use storage::kvs::{LogEngine, Options};
@@ -362,11 +362,16 @@ impl Devnet {
     ///
     /// If the constructor reverts, or the chain cannot be saved.
     pub fn deploy(&mut self, name: &str, code: &[u8], arguments: &[u8]) -> Result<Address> {
-        // All devnets have the same chain id. A random creator gives their contracts different addresses, and so different nullifiers.
-        let mut creator = Address::ZERO;
-        OsRng.fill_bytes(creator.as_mut_slice());
-        let receipt = self.chain.deploy(creator, code, arguments);
-        let address = receipt.map_err(|error| self.rejected(&error))?.created;
+        // All devnets have the same chain id. A random sender gives their contracts different addresses, and so different nullifiers.
+        let mut sender = Address::ZERO;
+        OsRng.fill_bytes(sender.as_mut_slice());
+        let code = Bytes::from([code, arguments].concat());
+        let receipt = self
+            .chain
+            .deploy(sender, &CREATOR.creation_code(), &code.abi_encode());
+        let creator = receipt.map_err(|error| self.rejected(&error))?.created;
+        let address = creator.create2_from_code(B256::ZERO, code);
+        self.chain.set_name(&creator_name(name), creator);
         self.chain.set_name(name, address);
         self.chain.save(&self.directory)?;
         Ok(address)
@@ -380,6 +385,19 @@ impl Devnet {
             other => Error::new(format_args!("the transaction failed: {other}")),
         }
     }
+}
+
+fn creator_name(name: &str) -> String {
+    format!("creator of {name}")
+}
+
+/// Returns the address of the contract `name` if [`Devnet::deploy`] has created it from exactly this code and these arguments.
+#[must_use]
+pub fn created_from(chain: &Chain, name: &str, code: &[u8], arguments: &[u8]) -> Option<Address> {
+    let expected = chain
+        .named(&creator_name(name))?
+        .create2_from_code(B256::ZERO, [code, arguments].concat());
+    chain.named(name).filter(|address| *address == expected)
 }
 
 /// Returns the name of the contract that verifies the proofs of the statement `S`.

@@ -41,7 +41,7 @@ mod stores;
 pub use application::{Application, Report};
 pub use args::{DevnetArgs, StoreArgs, Unechoed, parse_address, parse_duration};
 pub use demo::{Attack, DemoReport, Gas, milliseconds};
-pub use devnet::{Devnet, OPERATOR, is_ahead, now, verifier_name};
+pub use devnet::{Devnet, OPERATOR, created_from, is_ahead, now, verifier_name};
 pub use error::{Error, ErrorKind, Result};
 pub use files::{create_private_directory, read, read_secret, read_secret_text, write_secret};
 pub use program::CheckedKeyCache;

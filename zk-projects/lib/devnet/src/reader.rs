@@ -5,6 +5,7 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
+use alloy_primitives::Address;
 use program::{Circuit, KeyDirectory};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
@@ -12,7 +13,7 @@ use proof::verify::Verifier;
 use smart_contracts::chain::{Block, Chain};
 
 use crate::devnet::KEYS;
-use crate::{Error, Result, files, now};
+use crate::{Error, Result, created_from, files, now, verifier_name};
 
 /// The inode, the length, and the time of the last change of a file.
 type FileVersion = (u64, u64, i64, i64);
@@ -100,6 +101,17 @@ impl DevnetReader {
     pub fn verifier<S: R1csCircuit>(&self) -> Result<Verifier> {
         let circuit = Circuit::of_statement::<S>()?;
         Ok(self.keys::<S>().load_verifier(Some(&circuit))?.0)
+    }
+
+    /// Returns the address of the verifier contract of the statement `S`, if that contract was created from this devnet's key.
+    ///
+    /// # Errors
+    ///
+    /// As [`Self::verifier`].
+    pub fn genuine_verifier<S: R1csCircuit>(&self, chain: &Chain) -> Result<Option<Address>> {
+        let (verifier, manifest) = self.keys::<S>().load_verifier(None)?;
+        let code = smart_contracts::verifier::creation_code(verifier.key(), manifest.origin)?;
+        Ok(created_from(chain, &verifier_name::<S>(), &code, &[]))
     }
 
     /// Returns the content of the `.zkey` file of the statement `S`, and its SHA-256 digest.

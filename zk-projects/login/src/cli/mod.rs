@@ -58,12 +58,7 @@ enum Command {
         #[command(flatten)]
         place: DevnetArgs,
         /// The holder's file from `enrol`
-        #[arg(
-            long,
-            value_name = "FILE",
-            required_unless_present = "wallet",
-            conflicts_with = "wallet"
-        )]
+        #[arg(long, value_name = "FILE", required_unless_present = "wallet")]
         enrolment: Option<PathBuf>,
         /// Instead of --enrolment, for trying it out: the holder's wallet, created if it does not exist. The issuer then knows the holder's secret
         #[arg(long, value_name = "FILE")]
@@ -222,7 +217,7 @@ impl Attributes {
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
             write_secret(path, &wallet.to_text())?;
             command_line::print_to_stderr(format_args!(
-                "Created {}. Choose this file only on the issuer's wallet page, and check its address each time: a service can lead you to a copy that steals the wallet.",
+                "Created {}. Choose this file only on the issuer's wallet page (by default http://wallet.localhost:8002), and check its address each time: a service can lead you to a copy that steals the wallet.",
                 path.display()
             ));
         }

@@ -23,7 +23,7 @@ indexed inline interface internal invalid is iszero keccak256 keyHash layout lea
 msize mstore mstore8 mul mulmod mutable new not null number of ok or origin override partial payable pop pragma prevrandao private \
 promise proof public publicInputCount pure receive reference relocatable require return returndatacopy returndatasize returns revert sar sdiv sealed \
 selfbalance selfdestruct setup sgt shl shr signextend sizeof sload slt smod sstore static staticcall stop storage string struct sub super \
-supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify view virtual while xor \
+supports switch this throw timestamp tload transient true try tstore tx type typedef typeof unchecked using var verify verifyAndReturn view virtual while xor \
 int uint ether wei gwei seconds minutes hours days weeks years abi msg log0 log1 log2 log3 log4 blobbasefee clz difficulty pc unicode";
 
 /// Returns the Solidity source of a verifier contract. `words` are the constants in the contract: the key, and how the key was created.
@@ -65,6 +65,7 @@ pub(super) fn render(
         .replace("{verdict}", interface.verdict)
         .replace("{generic}", interface.generic)
         .replace("{count}", &names.len().to_string())
+        .replace("{names}", &inputs.names)
         .replace("{arguments}", &inputs.arguments)
         // Solidity has no arrays of length 0.
         .replace("{length}", &names.len().max(1).to_string())
@@ -90,6 +91,8 @@ struct Inputs {
     load: &'static str,
     documented: String,
     parameters: String,
+    /// The names of these parameters, each after a comma.
+    names: String,
     /// The arguments for these parameters, from the array `inputs`.
     arguments: String,
     /// Code that checks that each input is below r.
@@ -121,6 +124,7 @@ impl Inputs {
             .map(|index| format!(", inputs[{index}]"))
             .collect();
         Self {
+            names: names.iter().map(|name| format!(", {name}")).collect(),
             arguments,
             parameters: names.iter().map(parameter).collect(),
             checks: checks(names),
@@ -156,6 +160,7 @@ impl Inputs {
 ",
             documented: format!("    /// @param inputs {}.\n", names.join(", ")),
             parameters: format!(", uint256[{count}] calldata inputs"),
+            names: ", inputs".to_owned(),
             arguments: ", inputs".to_owned(),
             checks: format!(
                 "{each}
@@ -296,7 +301,12 @@ const REVERTING: Interface = Interface {
     uint256 private constant REJECTED = 0xc3b0d8cd00000000000000000000000000000000000000000000000000000000;
 ",
     function: "    /// @param proof A (x, y), B (x imaginary, x real, y imaginary, y real), C (x, y).
-{documented}    function verify(uint256[8] calldata proof{parameters}) public view {
+{documented}    function verify(uint256[8] calldata proof{parameters}) external view {
+        verifyAndReturn(proof{names});
+    }
+
+    /// Ends the whole call, and not only this function. It is private so that a derived contract cannot call it.
+    function verifyAndReturn(uint256[8] calldata proof{parameters}) private view {
 ",
     proof: "",
     not_in_field: "mstore(0, NOT_IN_FIELD) mstore(4, i) revert(0, 0x24)",
@@ -321,7 +331,7 @@ const REVERTING: Interface = Interface {
             points := proof.offset
             inputs := publicInputs.offset
         }
-        verify(points{arguments});
+        verifyAndReturn(points{arguments});
     }
 
     /// Returns the number of public inputs.

@@ -103,7 +103,10 @@ pub(super) fn operate(
     let mut batches = 0;
     loop {
         match operator.work() {
-            Ok(true) => batches += 1,
+            Ok(true) => {
+                batches += 1;
+                std::thread::sleep(operator.locked_for.saturating_sub(PAUSE));
+            }
             Ok(false) if once => return Report::new(&Done { batches }),
             Ok(false) => std::thread::sleep(PAUSE.max(operator.locked_for)),
             Err(error) if once => return Err(error),

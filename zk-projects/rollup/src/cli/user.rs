@@ -141,7 +141,7 @@ fn check_transfer(
         .filter(|pending| pending.from == from)
         .collect();
     let is_same = |pending: &Operation| (pending.to, pending.amount) == (to, amount.0);
-    // Do not count on ether from pending transfers: the chain does not show them, so `exit` could not know about the signature.
+    // Do not count on ether from pending transfers: `exit` concludes from the chain that an empty account has signed nothing.
     let certain = Plan::of_queue(plan.state.clone(), ledger)?
         .outcome
         .get(from)?
@@ -159,7 +159,7 @@ fn check_transfer(
         format!("account {to} does not exist, or no batch contains its first deposit yet")
     } else if amount.0 > free.0 {
         format!(
-            "you can send at most {free} ether. Transfers to you count when a batch contains them"
+            "after your waiting transfers, you can send at most {free} ether. Transfers to you count when a batch contains them"
         )
     } else {
         return Ok(plan.outcome.get(from)?);

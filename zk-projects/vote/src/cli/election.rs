@@ -4,7 +4,9 @@ use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolCall, SolValue};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use devnet::{Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof, verifier_name};
+use devnet::{
+    Devnet, DevnetReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
+};
 use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::circuit::R1csCircuit;
@@ -51,34 +53,47 @@ pub(super) struct Election<'d> {
 pub(super) fn locate(chain: &Chain, name: &str) -> Result<(Address, Published)> {
     let address = chain.named(&contract_name(name));
     let found = address.and_then(|address| Some((address, Published::read(chain, address)?)));
-    let (address, published) = found.ok_or_else(|| {
+    found.ok_or_else(|| {
         Error::new(format_args!(
             "there is no vote {name:?}: check --dir and --vote, or run `zk-prove vote open`"
         ))
-    })?;
-    match is_genuine(chain, address, &published.setup) {
-        true => Ok((address, published)),
-        false => Err(Error::new(format_args!(
-            "the contract of the vote {name:?} is not one that `zk-prove vote open` creates: do not take part in this vote"
-        ))),
-    }
+    })
 }
 
-/// Returns whether the contract at `address` has the code, the verifiers and the trustees' accounts that `open` would give it.
-fn is_genuine(chain: &Chain, address: Address, setup: &Vote::Setup) -> bool {
-    let verifiers = [verifier_name::<Ballot>(), verifier_name::<Decryption>()]
-        .map(|name| chain.named(&name).unwrap_or_default());
-    let arguments = (verifiers[0], verifiers[1], setup.clone()).abi_encode_params();
-    let mut copy = chain.clone();
-    let created = copy.deploy(OPERATOR, &VOTE.creation_code(), &arguments);
+/// Checks that a vote and its verifiers were created from the code and with the trustees' accounts that `open` uses. Otherwise the organiser
+/// could refuse all ballots but one, and read this one in the result.
+pub(super) fn check_genuine(
+    reader: &DevnetReader,
+    chain: &Chain,
+    name: &str,
+    setup: &Vote::Setup,
+) -> Result<()> {
+    let verifiers = reader
+        .genuine_verifier::<Ballot>(chain)?
+        .zip(reader.genuine_verifier::<Decryption>(chain)?);
+    let created = verifiers.and_then(|(ballots, trustees)| {
+        let arguments = (ballots, trustees, setup.clone()).abi_encode_params();
+        created_from(
+            chain,
+            &contract_name(name),
+            &VOTE.creation_code(),
+            &arguments,
+        )
+    });
     let accounts = setup
         .encryptionKeys
         .iter()
         .map(|key| account_of(key.map(number)));
     let mut texts = setup.options.iter().chain([&setup.question]);
-    created.is_ok_and(|receipt| copy.code(receipt.created) == chain.code(address))
+    if created.is_some()
         && accounts.eq(setup.trustees.iter().copied())
         && !texts.any(|text| text.contains(char::is_control))
+    {
+        return Ok(());
+    }
+    Err(Error::new(format_args!(
+        "this version of `zk-prove vote open` has not created the vote {name:?}, or not with these keys: do not take part in it"
+    )))
 }
 
 /// Returns the tree of voters.
@@ -105,6 +120,7 @@ fn prover<'s, S: R1csCircuit>(
 impl<'d> Election<'d> {
     pub(super) fn find(devnet: &'d mut Devnet, name: &str) -> Result<Self> {
         let (address, published) = locate(devnet.chain(), name)?;
+        check_genuine(&devnet.reader(), devnet.chain(), name, &published.setup)?;
         Ok(Self {
             devnet,
             address,

@@ -2,6 +2,7 @@
 
 mod demo;
 mod election;
+mod memory;
 mod open;
 mod page;
 
@@ -13,11 +14,10 @@ use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use command_line::print_to_stderr;
 use devnet::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
-    ask_secret, read_secret, read_secret_text, write_secret,
+    ask_secret, read_secret,
 };
-use gadgets::babyjubjub::coordinates;
 use gadgets::identity::Identity;
-use gadgets::{nullifier, poseidon};
+use gadgets::nullifier;
 use serde::Serialize;
 use zeroize::Zeroizing;
 
@@ -152,7 +152,7 @@ impl Application for App {
             Command::Tally { vote, trustee } => {
                 let key = read_secret(&trustee)?;
                 vote.run(checked_keys, |election| {
-                    election.share(&key, |record| remember_totals(&trustee, record))?;
+                    election.share(&key, |record| memory::remember_totals(&key, record))?;
                     election.tally()?;
                     Report::new(&Status::of(election))
                 })
@@ -228,7 +228,10 @@ impl fmt::Display for Receipt {
 
 fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Result<Report> {
     // Ask before the directory is locked, because the voter may take a while.
-    let (_, published) = election::locate(&vote.place.reader()?.chain()?, &vote.name)?;
+    let reader = vote.place.reader()?;
+    let chain = reader.chain()?;
+    let (_, published) = election::locate(&chain, &vote.name)?;
+    election::check_genuine(&reader, &chain, &vote.name, &published.setup)?;
     let nullifier = nullifier::scoped(voter.secret(), published.record.scope());
     if published
         .record
@@ -257,24 +260,6 @@ fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Res
             ballot: page::receipt(nullifier),
         })
     })
-}
-
-/// Notes in a file beside the trustee's key which totals it decrypts, and refuses other totals of the same vote. After a restored backup or a
-/// fork of the chain, the difference of two results would show single ballots.
-fn remember_totals(key_file: &Path, record: &Record) -> Result<()> {
-    let points = record.totals()?[0].map(coordinates);
-    let totals = page::receipt(poseidon::hash(points.as_flattened()));
-    let path =
-        key_file.with_added_extension(format!("decrypted-{}", page::receipt(record.scope())));
-    if !path.try_exists().map_err(Error::file(&path))? {
-        write_secret(&path, &totals)?;
-    }
-    if read_secret_text(&path)?.trim() != totals {
-        return Err(Error::file(&path)(
-            "you have already decrypted this vote with other ballots, and a second result would reveal the ballots that differ; nothing was sent",
-        ));
-    }
-    Ok(())
 }
 
 /// Returns the index of the option that the voter chooses.

@@ -52,6 +52,7 @@ fn run_page(page: &str) {
         .env("SOURCES", sources)
         .env("TMPDIR", place.path())
         .env("XDG_CACHE_HOME", place.path())
+        .env("XDG_STATE_HOME", place.path())
         .env_remove("ZK_PROVE_DIR")
         .env_remove("ZK_PROVE_STORE")
         .output()

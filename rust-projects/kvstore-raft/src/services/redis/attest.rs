@@ -24,16 +24,14 @@ impl ClientHandler {
         }
         let state = self.attestation().await?;
         match &args[1].to_ascii_uppercase()[..] {
-            b"GET" => match self
-                .ask(
-                    AttestRequest::Claim(args[2].clone()).encode(),
-                    Consistency::Write,
-                )
-                .await
-            {
-                Answer::Replies(mut replies) => Ok(replies.swap_remove(0)),
-                other => Err(refusal(&other)),
-            },
+            b"GET" => {
+                state.admit(&args[2])?;
+                let request = AttestRequest::Claim(args[2].clone()).encode();
+                match self.ask(request, Consistency::Write).await {
+                    Answer::Replies(mut replies) => Ok(replies.swap_remove(0)),
+                    other => Err(refusal(&other)),
+                }
+            }
             b"SIGN" => self.sign_claim(number(&args[2])?).await,
             b"HANDOVER" => Ok(state
                 .handovers
@@ -63,7 +61,8 @@ impl ClientHandler {
             .until(|view| !is_forming(&view.standing.attestation));
         let _ = tokio::time::timeout(COMMITTEE_WAIT, formed).await;
         let state = Arc::clone(&self.shared.look().standing.attestation);
-        if state.prefix.is_none() {
+        // While attestation is off, a contract can still follow the earlier handovers.
+        if state.prefix.is_none() && state.committee.members.is_empty() {
             Err(Reply::error(ATTESTATION_IS_OFF))
         } else if is_forming(&state) {
             Err(Reply::error(

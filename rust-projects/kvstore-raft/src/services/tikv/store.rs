@@ -125,6 +125,8 @@ impl From<storage::Error> for Failure {
 const MAX_RESOLVING: usize = 32;
 /// Maximum number of long reads that change nothing. Each needs a thread.
 const MAX_LONG_READS: usize = 32;
+/// Maximum number of long reads that wait or run. Each keeps a snapshot, and the engine has room for only about twice as many versions of a key.
+const MAX_OPEN_READS: usize = 8192;
 /// Maximum number of changes that read for a long time. Each needs a thread.
 const MAX_LONG_CHANGES: usize = 16;
 
@@ -139,6 +141,7 @@ pub(super) struct Store {
     /// Size of the values that the running requests have read, and of their changes and latches.
     pub(super) used_bytes: Arc<AtomicUsize>,
     pub(super) long_reads: Semaphore,
+    pub(super) open_reads: Semaphore,
     /// Changes have their own places for long reads, because they hold latches while they wait.
     long_changes: Semaphore,
     pub(super) to_leader: LeaderChannel,
@@ -209,6 +212,7 @@ impl Store {
             tickets: AtomicU64::new(1),
             used_bytes: Arc::default(),
             long_reads: Semaphore::new(MAX_LONG_READS),
+            open_reads: Semaphore::new(MAX_OPEN_READS),
             long_changes: Semaphore::new(MAX_LONG_CHANGES),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),

@@ -137,6 +137,7 @@ pub(super) async fn look_in_turn<T>(
     if let Some(done) = glance(view, GLANCE_TIME, work) {
         return done;
     }
+    let _open = store.open_reads.try_acquire().map_err(|_| Failure::Busy)?;
     let _own = long_read_of_connection().await;
     let permit = tokio::time::timeout(MAX_TIME, places.acquire()).await;
     let _permit = permit.map_err(|_| Failure::Busy)?;

@@ -61,6 +61,8 @@ impl Cluster {
     fn add_voter(&mut self, node: NodeId) {
         start(self, node);
         self.obey(Order::Add(node, member(node)));
+        let refused = Answer::MembershipError(MembershipError::CannotSign(node));
+        assert_eq!(self.order(Order::Promote(node)), refused);
         self.register(node);
         self.obey(Order::Promote(node));
     }

@@ -55,7 +55,7 @@ const MID_MAX: usize = 128;
 /// Minimum number of keys at which a full leaf is split. A full leaf with fewer keys is replaced by a compact copy.
 const SPLIT_AT: usize = LEAF_MAX - LEAF_MAX / 8;
 
-/// Maximum length in bytes of a removed key that stays in memory until its leaf is full.
+/// Maximum length in bytes of a removed key that may stay in memory: in its leaf until the leaf is full, or as a bound of a leaf.
 const MAX_KEPT_KEY: usize = 256;
 /// Number of keys that are looked up together. Each look-up borrows a leaf from arc-swap, which has eight fast slots
 /// for this per thread.
@@ -83,6 +83,24 @@ impl Default for Index {
 fn separator<'a>(before: &[u8], first: &'a [u8]) -> &'a [u8] {
     let common = before.iter().zip(first).take_while(|(a, b)| a == b).count();
     &first[..first.len().min(common + 1)]
+}
+
+/// Returns a shorter bound between two neighbouring leaves, if `bound` is long and their keys no longer need its length.
+fn shorter_bound(left: &Leaf, bound: &[u8], right: &Leaf) -> Option<Box<[u8]>> {
+    let (_, stem) = bound.split_last().filter(|_| bound.len() > MAX_KEPT_KEY)?;
+    let [left, right] = [left, right].map(|leaf| {
+        let listed = leaf.listed();
+        (0..listed.len())
+            .map(|at| listed.key(at))
+            .collect::<Vec<_>>()
+    });
+    if [&left, &right]
+        .iter()
+        .all(|keys| keys.iter().any(|key| key.starts_with(stem)))
+    {
+        return None;
+    }
+    Some(separator(left.iter().max()?, right.iter().min()?).into())
 }
 
 /// Methods for readers.
@@ -287,6 +305,37 @@ impl Index {
         if removed.is_some_and(|left| left <= LEAF_MAX / 2) {
             self.shrink(key, &positions);
         }
+        if removed.is_some() && key.len() >= MAX_KEPT_KEY {
+            self.shorten_bound(key, 0);
+            self.shorten_bound(key, 1);
+        }
+    }
+
+    /// Shortens the lower bound (`side` 0) or the upper bound (`side` 1) of the leaf of `key`, if possible. The bound may be a copy of the
+    /// removed key, whose memory nothing counts any more.
+    fn shorten_bound(&self, key: &[u8], side: usize) {
+        let top = self.top.load();
+        let mid_at = top.child_for(key);
+        let mid = top.children[mid_at].load();
+        let at = mid.child_for(key) + side;
+        if (1..mid.children.len()).contains(&at) {
+            let [left, right] = [at - 1, at].map(|at| mid.children[at].load_full());
+            if let Some(bound) = shorter_bound(&left, mid.bound(at), &right) {
+                top.children[mid_at].store(Arc::new(mid.splice(at, 1, &[(bound, right)])));
+            }
+        } else if let at @ 1.. = mid_at + side
+            && at < top.children.len()
+        {
+            let [left, right] = [at - 1, at].map(|at| top.children[at].load_full());
+            let (last, first) = (
+                left.children[left.children.len() - 1].load(),
+                right.children[0].load(),
+            );
+            if let Some(bound) = shorter_bound(&last, top.bound(at), &first) {
+                self.top
+                    .store(Arc::new(top.splice(at, 1, &[(bound, right)])));
+            }
+        }
     }
 
     /// Replaces the leaf of `key` by a compact copy, or by two leaves.
@@ -477,6 +526,54 @@ mod tests {
         assert!(is_stored());
         index.remove(long.as_bytes(), nobody_before(2));
         assert!(!is_stored());
+    }
+
+    /// Returns the lengths of the bounds of all nodes.
+    fn bound_lengths(index: &Index) -> Vec<usize> {
+        let top = index.top.load();
+        let of_mid = |at: usize| {
+            let mid = top.children[at].load();
+            let own = (1..mid.children.len()).map(move |at| mid.bound(at).len());
+            own.chain([top.bound(at).len()])
+        };
+        (0..top.children.len()).flat_map(of_mid).collect()
+    }
+
+    #[test]
+    fn removed_long_keys_do_not_stay_as_bounds() {
+        let index = Index::default();
+        let long = |number: u16, last: u8| {
+            [&number.to_be_bytes()[..], &[7; MAX_KEPT_KEY], &[last]].concat()
+        };
+        for number in 0..9000_u16 {
+            put(&index, &number.to_be_bytes(), 1);
+            (0..2).for_each(|last| put(&index, &long(number, last), 1));
+        }
+        assert!(index.top.load().children.len() > 3);
+        assert!(bound_lengths(&index).iter().any(|len| *len > MAX_KEPT_KEY));
+        for number in 0..9000_u16 {
+            index.remove(&long(number, (number / 100 % 2) as u8), nobody_before(1));
+        }
+        assert!(bound_lengths(&index).iter().all(|len| *len <= 3));
+        let keys = all_forward(&index, 1);
+        assert_eq!((keys.len(), all_reverse(&index).len()), (18_000, 18_000));
+        assert!(keys.iter().all(|(key, _)| index.get(key, || 1).is_some()));
+    }
+
+    #[test]
+    fn leaf_with_many_old_versions_is_rarely_copied() {
+        let (index, copies) = (Index::default(), AtomicU64::new(0));
+        let positions = || {
+            copies.fetch_add(1, Ordering::Relaxed);
+            Positions {
+                open: Vec::new(),
+                visible: 0,
+            }
+        };
+        for seq in 1..=20_000 {
+            index.set(b"k", Version::put(seq, 1, 0, 1), positions);
+        }
+        assert!(copies.into_inner() < 100);
     }
 
     #[test]

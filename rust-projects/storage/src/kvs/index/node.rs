@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicU32, AtomicU64};
 
 use arc_swap::ArcSwap;
 
+use super::MAX_KEPT_KEY;
 use super::leaf::Leaf;
 use crate::Seq;
 
@@ -24,7 +25,26 @@ pub(super) struct Bounds {
     prefix_len: u32,
     heads: Box<[u64]>,
     /// First the end offsets of the bounds, each as a little-endian `u32`. Then the bounds themselves, which are keys.
+    /// A bound that is longer than [`MAX_KEPT_KEY`] is empty here.
     bytes: Box<[u8]>,
+    /// The long bounds with their indexes. The copies of a node share them.
+    long: Box<[(usize, Arc<[u8]>)]>,
+}
+
+/// A bound for a new node.
+#[derive(Clone, Copy)]
+enum Bound<'a> {
+    Borrowed(&'a [u8]),
+    Shared(&'a Arc<[u8]>),
+}
+
+impl<'a> Bound<'a> {
+    fn bytes(self) -> &'a [u8] {
+        match self {
+            Self::Borrowed(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
+        }
+    }
 }
 
 /// Returns the first eight bytes of a key as a number that sorts like the bytes.
@@ -39,19 +59,27 @@ pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
     number.unbounded_shl(8 * (8 - key.len() as u32))
 }
 
+/// Returns the length of the common prefix, but at most [`PREFIX_MAX`].
 fn common_prefix(one: &[u8], other: &[u8]) -> usize {
-    one.iter().zip(other).take_while(|(a, b)| a == b).count()
+    one.iter()
+        .zip(other)
+        .take(PREFIX_MAX)
+        .take_while(|(a, b)| a == b)
+        .count()
 }
 
 impl Bounds {
-    fn get(&self, at: usize) -> &[u8] {
+    fn get(&self, at: usize) -> Bound<'_> {
         let (ends, bounds) = self.bytes.split_at(self.heads.len() * 4);
         let ends = ends.as_chunks::<4>().0;
         let start = match at {
             0 => 0,
             _ => u32::from_le_bytes(ends[at - 1]) as usize,
         };
-        &bounds[start..u32::from_le_bytes(ends[at]) as usize]
+        match self.long.binary_search_by_key(&at, |(index, _)| *index) {
+            Ok(found) => Bound::Shared(&self.long[found].1),
+            Err(_) => Bound::Borrowed(&bounds[start..u32::from_le_bytes(ends[at]) as usize]),
+        }
     }
 
     /// Returns the number of bounds that are less than `key`; with `or_equal` also counts an equal one.
@@ -76,7 +104,7 @@ impl Bounds {
         let (mut low, mut high) = (sure, sure + alike);
         while low < high {
             let middle = low.midpoint(high);
-            match self.get(middle).cmp(key) {
+            match self.get(middle).bytes().cmp(key) {
                 Ordering::Less => low = middle + 1,
                 Ordering::Equal if or_equal => low = middle + 1,
                 _ => high = middle,
@@ -86,21 +114,24 @@ impl Bounds {
     }
 }
 
-impl<'a> FromIterator<&'a [u8]> for Bounds {
-    fn from_iter<I: IntoIterator<Item = &'a [u8]>>(bounds: I) -> Self {
-        let mut ends: Vec<u32> = Vec::new();
-        let mut packed = Vec::new();
-        for bound in bounds {
-            packed.extend_from_slice(bound);
+impl<'a> FromIterator<Bound<'a>> for Bounds {
+    fn from_iter<I: IntoIterator<Item = Bound<'a>>>(bounds: I) -> Self {
+        let bounds: Vec<_> = bounds.into_iter().collect();
+        let (mut ends, mut packed, mut long) = (Vec::new(), Vec::new(), Vec::new());
+        for (index, bound) in bounds.iter().enumerate() {
+            match *bound {
+                Bound::Shared(bytes) => long.push((index, Arc::clone(bytes))),
+                Bound::Borrowed(bytes) if bytes.len() > MAX_KEPT_KEY => {
+                    long.push((index, bytes.into()));
+                }
+                Bound::Borrowed(bytes) => packed.extend_from_slice(bytes),
+            }
             ends.push(packed.len() as u32);
         }
-        let at = |nth: usize| {
-            let start = if nth == 0 { 0 } else { ends[nth - 1] as usize };
-            &packed[start..ends[nth] as usize]
-        };
+        let at = |nth: usize| bounds[nth].bytes();
         let prefix_len = match ends.len() {
             0 => 0,
-            len => common_prefix(at(0), at(len - 1)).min(PREFIX_MAX),
+            len => common_prefix(at(0), at(len - 1)),
         };
         let mut prefix = [0; PREFIX_MAX];
         if prefix_len > 0 {
@@ -117,6 +148,7 @@ impl<'a> FromIterator<&'a [u8]> for Bounds {
             prefix_len: prefix_len as u32,
             heads,
             bytes: bytes.into(),
+            long: long.into(),
         }
     }
 }
@@ -179,7 +211,7 @@ impl<T: Subtree> Node<T> {
         let bounds: Bounds = children
             .iter()
             .skip(1)
-            .map(|(bound, _)| &bound[..])
+            .map(|(bound, _)| Bound::Borrowed(bound))
             .collect();
         Self::assemble(bounds, children.into_iter().map(|(_, child)| child))
     }
@@ -200,7 +232,12 @@ impl<T: Subtree> Node<T> {
 
     /// Returns the lower bound of the child with index `at`; empty for the first child.
     pub(super) fn bound(&self, at: usize) -> &[u8] {
-        at.checked_sub(1).map_or(&[], |at| self.bounds.get(at))
+        self.bound_to_copy(at).bytes()
+    }
+
+    fn bound_to_copy(&self, at: usize) -> Bound<'_> {
+        at.checked_sub(1)
+            .map_or(Bound::Borrowed(&[]), |at| self.bounds.get(at))
     }
 
     /// Returns the index of the child whose range contains `key`.
@@ -220,9 +257,9 @@ impl<T: Subtree> Node<T> {
     pub(super) fn splice(&self, at: usize, removed: usize, new: &[Child<T>]) -> Self {
         let rest = at + removed..self.children.len();
         let bounds = (0..at)
-            .map(|child| self.bound(child))
-            .chain(new.iter().map(|(bound, _)| &bound[..]))
-            .chain(rest.clone().map(|child| self.bound(child)));
+            .map(|child| self.bound_to_copy(child))
+            .chain(new.iter().map(|(bound, _)| Bound::Borrowed(bound)))
+            .chain(rest.clone().map(|child| self.bound_to_copy(child)));
         let children = self.children[..at]
             .iter()
             .map(ArcSwap::load_full)
@@ -236,7 +273,7 @@ impl<T: Subtree> Node<T> {
         let middle = self.children.len() / 2;
         let part = |from: usize, to: usize| {
             Self::assemble(
-                (from + 1..to).map(|at| self.bound(at)).collect(),
+                (from + 1..to).map(|at| self.bound_to_copy(at)).collect(),
                 self.children[from..to].iter().map(ArcSwap::load_full),
             )
         };

@@ -1,8 +1,10 @@
-//! Montgomery multiplication for WebAssembly, which has neither a carry flag nor a product of 128 bits.
+//! Field arithmetic for WebAssembly, which has neither a carry flag nor a product of 128 bits.
 //!
-//! The factors are split into nine limbs of 29 bits. A sum of 18 products of such limbs fits into 64 bits, so the inner loop needs no carries.
+//! The factors of a Montgomery multiplication are split into nine limbs of 29 bits. A sum of 18 products of such limbs fits into 64 bits, so the inner loop needs no carries.
 
-use ark_ff::{BigInt, BigInteger, Fp256, MontBackend, MontConfig};
+use ark_ff::{BigInt, Fp256, MontBackend, MontConfig};
+
+type Element<M> = Fp256<MontBackend<M, 4>>;
 
 const LIMBS: usize = 9;
 const BITS: usize = 29;
@@ -12,10 +14,7 @@ const EXCESS: usize = LIMBS * BITS - 256;
 
 /// Returns `a * b`. The modulus must be below 2^254.
 #[inline(always)]
-pub(super) fn product<M: MontConfig<4>>(
-    a: &Fp256<MontBackend<M, 4>>,
-    b: &Fp256<MontBackend<M, 4>>,
-) -> Fp256<MontBackend<M, 4>> {
+pub(super) fn product<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Element<M> {
     let (a, b, modulus) = (
         split(&a.0.0, 0),
         split(&b.0.0, EXCESS),
@@ -33,11 +32,42 @@ pub(super) fn product<M: MontConfig<4>>(
         sum[LIMBS - 1] = 0;
     }
     // The result is below 1.25 times the modulus.
-    let mut result = join(sum);
-    if result >= M::MODULUS {
-        result.sub_with_borrow(&M::MODULUS);
+    subtract::<M>(join(sum), M::MODULUS.0)
+}
+
+/// Returns `a + b`.
+#[inline(always)]
+pub(super) fn sum<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Element<M> {
+    subtract::<M>(add(a.0.0, b.0.0), M::MODULUS.0)
+}
+
+/// Returns `a - b`.
+#[inline(always)]
+pub(super) fn difference<M: MontConfig<4>>(a: &Element<M>, b: &Element<M>) -> Element<M> {
+    subtract::<M>(a.0.0, b.0.0)
+}
+
+/// Returns `a - b`, plus the modulus if that is negative. Has no branch, which the processor would often predict wrongly.
+#[inline(always)]
+fn subtract<M: MontConfig<4>>(mut a: [u64; 4], b: [u64; 4]) -> Element<M> {
+    let (mut borrow, mut correction) = (false, M::MODULUS.0);
+    for index in 0..4 {
+        (a[index], borrow) = a[index].borrowing_sub(b[index], borrow);
     }
-    Fp256::new_unchecked(result)
+    for word in &mut correction {
+        *word &= u64::from(borrow).wrapping_neg();
+    }
+    Element::new_unchecked(BigInt(add(a, correction)))
+}
+
+/// Returns `a + b` modulo 2^256.
+#[inline(always)]
+fn add(mut a: [u64; 4], b: [u64; 4]) -> [u64; 4] {
+    let mut carry = false;
+    for index in 0..4 {
+        (a[index], carry) = a[index].carrying_add(b[index], carry);
+    }
+    a
 }
 
 /// Returns the limbs of `words << shift`.
@@ -59,7 +89,7 @@ const fn split(words: &[u64; 4], shift: usize) -> [u64; LIMBS] {
 
 /// Returns the number with these limbs, which may have more than 29 bits.
 #[inline(always)]
-fn join(limbs: [u64; LIMBS]) -> BigInt<4> {
+fn join(limbs: [u64; LIMBS]) -> [u64; 4] {
     let (mut words, mut carry) = ([0; 4], 0);
     for (index, limb) in limbs.into_iter().enumerate() {
         let (word, bit, value) = (index * BITS / 64, index * BITS % 64, (limb + carry) & MASK);
@@ -69,5 +99,29 @@ fn join(limbs: [u64; LIMBS]) -> BigInt<4> {
             words[word + 1] |= value >> (64 - bit);
         }
     }
-    BigInt(words)
+    words
 }
+
+/// The functions are not generic, so that they are optimised for speed even if the caller is optimised for size.
+#[cfg(target_family = "wasm")]
+macro_rules! arithmetic {
+    ($($field:ty),*) => {$(
+        impl super::Arithmetic for $field {
+            #[inline(never)]
+            fn plus(&self, other: &Self) -> Self {
+                sum(self, other)
+            }
+            #[inline(never)]
+            fn minus(&self, other: &Self) -> Self {
+                difference(self, other)
+            }
+            #[inline(never)]
+            fn times(&self, other: &Self) -> Self {
+                product(self, other)
+            }
+        }
+    )*};
+}
+
+#[cfg(target_family = "wasm")]
+arithmetic!(ark_bn254::Fq, ark_bn254::Fr);

@@ -30,9 +30,8 @@ impl LeafBuilder {
     /// Creates a builder for about `keys` keys, whose total size is `words` times 8 bytes. Leaves space for `room`
     /// more keys of similar size.
     pub(in crate::kvs::index) fn new(keys: usize, words: usize, room: usize) -> Self {
-        // A leaf with many old versions gets more room, so that it is copied less often.
         let usual = words.div_ceil(keys.max(1)) * room;
-        let room_words = usual.max(words / 8).max(record_words(INLINE_KEY));
+        let room_words = usual.max(record_words(INLINE_KEY));
         let mut builder = Self {
             cells: std::array::from_fn(|_| Cell::default()),
             came: std::array::from_fn(|_| AtomicU8::default()),
@@ -125,7 +124,8 @@ impl LeafBuilder {
     /// Returns the finished leaf.
     pub(in crate::kvs::index) fn finish(mut self) -> Leaf {
         let used = self.area.len();
-        let words = used + self.room_words;
+        // A leaf with many old versions gets more room, so that it is copied less often.
+        let words = used + self.room_words.max(used / 8);
         assert!(words < 1 << POSITION_BITS, "leaf too large: {words} words");
         self.area.resize_with(words, AtomicU64::default);
         Leaf {
