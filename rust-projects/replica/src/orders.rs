@@ -83,7 +83,7 @@ pub enum MembershipError {
     },
     /// After the removal of this voter, too few members of the signing committee would be left to hand over to the next committee.
     #[error(
-        "without node {0}, at most two thirds of the voting nodes could sign for light clients. Promote its replacement first, and start the nodes that are down. If nodes are lost for good and none of them can be removed, run `kvs-admin cluster attest --off`; you then need a new contract"
+        "without node {0}, too few nodes could sign the handover for light clients: more than two thirds of the old voters must remain and be running. Start the nodes that are down, or add a voter first. If nodes are lost for good, run `kvs-admin cluster attest --off`; you then need a new contract"
     )]
     NeededToSign(NodeId),
     /// The learner would join the signing committee, but does not respond or has no key.

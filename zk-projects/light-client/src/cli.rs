@@ -216,7 +216,9 @@ impl LightClient {
                     .filter(|signer| members.contains(signer));
                 Ok((
                     signer.ok_or_else(|| {
-                        Error::new("not a signature of a member of the committee")
+                        Error::new(
+                            "the node is not in this committee, or has signed something else",
+                        )
                     })?,
                     signature,
                 ))

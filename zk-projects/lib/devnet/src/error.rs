@@ -36,7 +36,7 @@ impl Error {
     }
 
     pub(crate) fn in_use(directory: &Path) -> Self {
-        let problem = "the directory is in use by another zk-prove: try again when it has finished. If none is running, another user holds its lock: copy it with `cp -a`, and use only the copy";
+        let problem = "the directory is in use by another zk-prove: try again in a moment. Only if none is running at all, another user holds its lock: then copy it with `cp -a`, and use only the copy";
         Self {
             kind: ErrorKind::InUse,
             ..Self::file(directory)(problem)

@@ -137,10 +137,7 @@ impl Application for App {
                     election.join(&key)?;
                     if election.have_all_joined() {
                         election.confirm(&key)?;
-                        print_to_stderr(
-                            "You have confirmed the key. You are done until the tally.",
-                        );
-                    }
+                        print_to_stderr("You have confirmed the key. You are done until the tally."); } else { print_to_stderr("You have joined. Run this command again when all trustees have joined."); }
                     Report::new(&Status::of(election))
                 })
             }
@@ -291,10 +288,16 @@ fn choose(record: &Record) -> Result<usize> {
 /// Writes a new file. Removes it again if it is incomplete.
 fn write_page(path: &Path, html: &str) -> Result<()> {
     let mut file = std::fs::File::create_new(path).map_err(Error::file(path))?;
-    file.write_all(html.as_bytes()).map_err(|error| {
+    let written = file.write_all(html.as_bytes());
+    written.map_err(|error| {
         let _ = std::fs::remove_file(path);
         Error::file(path)(error)
-    })
+    })?;
+    print_to_stderr(format_args!(
+        "Wrote {}. It contains no secret, so you can publish it.",
+        path.display()
+    ));
+    Ok(())
 }
 
 /// The state of a vote.
