@@ -60,6 +60,9 @@ impl Signer {
 fn load(path: &Path, registered: Option<Address>) -> io::Result<SigningKey> {
     if registered.is_none() && !path.try_exists()? {
         write_private(path, &format!("{:032x}{:032x}\n", random()?, random()?))?;
+    } else if let (None, Some(dir)) = (registered, path.parent()) {
+        // An earlier attempt may have failed before the file's name was durable.
+        std::fs::File::open(dir)?.sync_all()?;
     }
     let key = SigningKey::derive(Secret::read(path).map_err(io::Error::other)?.as_bytes());
     match registered.is_none_or(|address| address == key.address()) {

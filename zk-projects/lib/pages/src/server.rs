@@ -164,8 +164,13 @@ fn listen(wanted: SocketAddr) -> io::Result<(Vec<TcpListener>, SocketAddr)> {
     };
     match TcpListener::bind((twin, address.port())) {
         Ok(second) => listeners.push(second),
-        Err(error) if error.kind() != io::ErrorKind::AddrInUse => {}
-        Err(_) if wanted.port() == 0 => return listen(wanted),
+        // If no port at all is available, the machine does not have this address.
+        Err(error)
+            if error.kind() != io::ErrorKind::AddrInUse
+                && TcpListener::bind((twin, 0)).is_err() => {}
+        Err(error) if error.kind() == io::ErrorKind::AddrInUse && wanted.port() == 0 => {
+            return listen(wanted);
+        }
         Err(error) => return Err(error),
     }
     Ok((listeners, address))

@@ -241,7 +241,7 @@ fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Res
             "you have already voted. The result page will list your ballot as {receipt}"
         )));
     }
-    let status = Status::at(&published, devnet::now());
+    let status = Status::at(&published, chain.block().timestamp);
     if status.seconds_left.is_none_or(|seconds| seconds == 0) {
         return Err(Error::new(format_args!(
             "the vote is not open, so nothing was sent.\n{status}"
