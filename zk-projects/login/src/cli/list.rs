@@ -152,3 +152,38 @@ pub(super) fn root(chain: &Chain) -> Result<Fr> {
 fn names(root: Fr) -> [String; 2] {
     KINDS.map(|kind| format!("{}.{kind}", long_name(root)))
 }
+
+#[cfg(test)]
+mod tests {
+    use alloy_sol_types::SolValue;
+    use smart_contracts::chain::Block;
+
+    use super::*;
+
+    #[test]
+    fn replaced_root_is_refused_while_the_chain_is_ahead_of_the_clock() {
+        let (timestamp, [old, new]) = (1_800_000_000, [1, 2].map(Fr::from));
+        let mut chain = Chain::new(
+            1,
+            Block {
+                number: 1,
+                timestamp,
+            },
+        );
+        let arguments = (OPERATOR, word(old), U256::from(GRACE)).abi_encode();
+        let contract = chain
+            .deploy(OPERATOR, &ROOTS.creation_code(), &arguments)
+            .unwrap()
+            .created;
+        chain.set_name(NAME, contract);
+        let replace = Roots::setRootCall { root_: word(new) };
+        chain
+            .call(OPERATOR, contract, U256::ZERO, &replace)
+            .unwrap();
+        let valid = |now| [old, new].map(|root| is_valid_root_at(&chain, root, now).unwrap());
+        assert_eq!(
+            [valid(timestamp), valid(timestamp - 3_600)],
+            [[true, true], [false, true]]
+        );
+    }
+}
