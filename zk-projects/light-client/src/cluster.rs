@@ -167,3 +167,41 @@ fn nodes(reply: &Reply) -> Option<Vec<(u64, String, bool)>> {
         .map(node)
         .collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write;
+    use std::net::TcpListener;
+
+    use super::*;
+
+    #[test]
+    fn password_is_not_sent_to_the_port_of_a_node_that_is_down() {
+        let [node, impostor] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let cluster = Cluster {
+            node: node.local_addr().unwrap().to_string(),
+            password: Secret::new(b"password"),
+        };
+        let line = format!(
+            "2 {}@0 slave,fail 1 0 0 1 disconnected\n",
+            impostor.local_addr().unwrap()
+        );
+        // The thread's result keeps the connection open.
+        let serving = thread::spawn(move || {
+            let (mut stream, _) = node.accept().unwrap();
+            write!(stream, "+OK\r\n${}\r\n{line}\r\n", line.len()).unwrap();
+            stream
+        });
+        let claim = Claim {
+            epoch: 1,
+            index: 1,
+            time_ms: 0,
+            key: "key".into(),
+            value: None,
+        };
+        assert_eq!(cluster.signatures(&claim).unwrap().len(), 1);
+        impostor.set_nonblocking(true).unwrap();
+        assert!(impostor.accept().is_err());
+        serving.join().unwrap();
+    }
+}

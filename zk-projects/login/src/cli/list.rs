@@ -155,7 +155,6 @@ fn names(root: Fr) -> [String; 2] {
 
 #[cfg(test)]
 mod tests {
-    use alloy_sol_types::SolValue;
     use smart_contracts::chain::Block;
 
     use super::*;
@@ -170,11 +169,8 @@ mod tests {
                 timestamp,
             },
         );
-        let arguments = (OPERATOR, word(old), U256::from(GRACE)).abi_encode();
-        let contract = chain
-            .deploy(OPERATOR, &ROOTS.creation_code(), &arguments)
-            .unwrap()
-            .created;
+        let arguments = (OPERATOR, word(old), U256::from(GRACE));
+        let contract = statement_suite::contract::create(&mut chain, ROOTS, &arguments);
         chain.set_name(NAME, contract);
         let replace = Roots::setRootCall { root_: word(new) };
         chain
