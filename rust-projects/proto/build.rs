@@ -7,6 +7,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .bytes(".")
         .compile_fds(descriptors)?;
     let sources = [
+        "proto/tikv/etcdserverpb.proto",
+        "proto/tikv/health.proto",
         "proto/tikv/keyspacepb.proto",
         "proto/tikv/pdpb.proto",
         "proto/tikv/tikvpb.proto",

@@ -14,7 +14,6 @@ use crate::tidy::files;
 /// All crates, each with the workspace crates that it may use, separated by spaces.
 const TABLE: &[(&str, &str)] = &[
     ("storage", ""),
-    ("storage-tikv", "storage"),
     ("wire", ""),
     ("secrets", ""),
     ("command-line", ""),
@@ -27,10 +26,6 @@ const TABLE: &[(&str, &str)] = &[
     ("project-2", "storage commands"),
     ("project-3", "storage wire commands"),
     ("project-4", "storage wire commands"),
-    (
-        "kvs-server",
-        "storage wire secrets command-line resp-server commands scripting",
-    ),
     ("history", ""),
     ("test-support", "wire"),
     ("percolator", "storage history"),
@@ -40,6 +35,11 @@ const TABLE: &[(&str, &str)] = &[
         "attestation storage wire commands scripting raft percolator",
     ),
     ("proto", ""),
+    ("storage-tikv", "storage percolator proto"),
+    (
+        "kvs-server",
+        "storage storage-tikv wire secrets command-line resp-server commands scripting",
+    ),
     (
         "kvstore-raft",
         "storage wire secrets command-line resp-server commands scripting raft raft-log attestation replica percolator proto",
@@ -51,7 +51,7 @@ const TABLE: &[(&str, &str)] = &[
     ("raft-model", "raft"),
     (
         "kvs-admin",
-        "storage wire secrets command-line commands kvstore-raft",
+        "storage storage-tikv wire secrets command-line commands kvstore-raft",
     ),
     ("gadgets", ""),
     ("bn254", ""),
@@ -94,7 +94,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "cluster-tests",
-        "storage storage-tikv wire resp-server command-line kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv wire resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
     ("xtask", ""),
 ];

@@ -15,6 +15,7 @@ Examples:
   kvs-admin dump /var/lib/kvs > pairs.jsonl && kvs-client import pairs.jsonl
   kvs-admin backup /var/lib/kvs /backup/monday
   kvs-admin restore /backup/monday /var/lib/kvs
+  kvs-admin copy --from /var/lib/kvs --to tikv://127.0.0.1:2379/shop
   kvs-admin cluster status --addr 127.0.0.1:2379 --token-file /var/lib/node-1/TOKEN
 
 Exit codes: 0 done, 1 failed or damage found, 2 wrong command line.
@@ -85,6 +86,8 @@ pub(crate) enum Action {
         /// New data directory; must be empty or not exist
         dir: PathBuf,
     },
+    /// Copy all keys between directories, servers and TiKV clusters, and compare the result
+    Copy(crate::copy::Options),
     /// Administer a replicated store: members, leader, backups
     #[command(subcommand)]
     Cluster(Verb),

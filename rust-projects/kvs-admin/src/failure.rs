@@ -44,6 +44,8 @@ pub(crate) enum Failure {
     #[error("{} is in use by another process: stop it first, or pass the server's address with --addr", .0.display())]
     NeedsAddr(PathBuf),
     #[error("{0}")]
+    Copy(String),
+    #[error("{0}")]
     Password(#[from] secrets::SecretError),
     #[error("cannot {op} {}: {source}", path.display())]
     Io {

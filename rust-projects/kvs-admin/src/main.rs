@@ -7,7 +7,7 @@
 //!
 //! # Limits
 //!
-//! Without the subcommand `cluster`, `kvs-admin` connects to no server. It supports only the engine `kvs`. `stats` and `dump` open the
+//! For directories, `kvs-admin` supports only the engine `kvs`. `stats` and `dump` open the
 //! directory like a server, so they recover it first after a crash.
 //!
 //! # How it works
@@ -18,6 +18,7 @@
 //! ```
 
 mod args;
+mod backup;
 mod cluster;
 mod copy;
 mod dump;

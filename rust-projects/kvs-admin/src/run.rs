@@ -13,7 +13,7 @@ use crate::args::{Action, Arguments};
 use crate::failure::Failure;
 use crate::progress::Line;
 use crate::report::{self, Figures, Repaired, Verified};
-use crate::{cluster, copy, dump, online};
+use crate::{backup, cluster, copy, dump, online};
 
 /// Executes a command. Returns failure if the directory is damaged and was not repaired.
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
@@ -41,8 +41,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Failure> {
             if kvs::has_unusable_list(&RealFs, from)? {
                 return Err(Failure::UnusableList(from.clone()));
             }
-            report::print(&copy::copy(from, to)?, json)?;
+            report::print(&backup::copy(from, to)?, json)?;
         }
+        Action::Copy(options) => report::print(&copy::copy(options)?, json)?,
         Action::Cluster(verb) => cluster::run(verb, json)?,
     }
     Ok(ExitCode::SUCCESS)
@@ -55,11 +56,11 @@ fn backup(
     addr: Option<&str>,
     password_file: Option<&Path>,
 ) -> Result<report::Copied, Failure> {
-    match copy::copy(dir, to) {
+    match backup::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;
             let (saved, _backup_lock) = online::save(dir, addr, password_file)?;
-            let copied = copy::copy(&saved, to);
+            let copied = backup::copy(&saved, to);
             // The server's copy would keep old values on its disk, so remove it even after a failure.
             let _lock = RealFs.lock_dir(&saved)?;
             std::fs::remove_dir_all(&saved).map_err(Failure::io("remove", &saved))?;

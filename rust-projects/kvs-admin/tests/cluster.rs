@@ -83,7 +83,7 @@ impl Place {
             clients: Default::default(),
             token_file: (founders > 1 || access.tls.tls_cert.is_some())
                 .then(|| initial_token(self.dir.path())),
-            api: kvstore_raft::Api::V2,
+            tikv: kvstore_raft::TikvOptions::default(),
             access,
             election_timeout: Duration::from_millis(150),
             segment_bytes: 1 << 20,

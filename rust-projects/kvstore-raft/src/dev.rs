@@ -17,7 +17,7 @@ use tokio::task::JoinSet;
 use crate::base::token::{Token, random};
 use crate::data_dir::identity::Identity;
 use crate::data_dir::open::{keep_token, new_token};
-use crate::{Api, DataDirError, token_file};
+use crate::{DataDirError, TikvOptions, token_file};
 
 /// The port on which TiKV clients expect the placement driver.
 const DEFAULT_PEER_PORT: u16 = 2379;
@@ -45,9 +45,8 @@ pub struct Dev {
     /// Port of the first node for metrics and health checks, such as 9400 or 0; the other nodes use the next ports [default: no metrics]
     #[arg(long, value_name = "PORT")]
     metrics_port: Option<u16>,
-    /// TiKV API version of a new cluster; cannot be changed later
-    #[arg(long, value_enum, value_name = "VERSION", default_value_t = Api::V2)]
-    api_version: Api,
+    #[command(flatten)]
+    tikv: TikvOptions,
     /// Print the addresses as one line of JSON, as soon as all nodes accept connections
     #[arg(long)]
     json: bool,
@@ -211,7 +210,7 @@ impl Dev {
             .arg(format!("--id={}", node.id))
             .arg(format!("--addr={}", node.addr))
             .arg(format!("--peer-addr={}", node.peer_addr))
-            .arg(format!("--api-version={}", self.api_version.name()))
+            .args(self.tikv.arguments())
             .args(
                 node.metrics_addr
                     .map(|addr| format!("--metrics-addr={addr}")),

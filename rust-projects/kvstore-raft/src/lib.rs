@@ -46,7 +46,7 @@ mod services;
 
 pub use base::access::{Access, AccessError};
 pub use base::admin_client::{AdminError, Operator};
-pub use base::config::{Api, Config, cluster_name};
+pub use base::config::{Config, TikvOptions, cluster_name};
 pub use base::tls::{AddressError, ClientTlsFiles, Credentials, TlsError, TlsFiles};
 pub use base::token::{Token, TokenError};
 pub use bootstrap::BootstrapError;

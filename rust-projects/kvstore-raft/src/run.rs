@@ -323,7 +323,7 @@ fn view(config: &Config, identity: &Identity, authenticator: &Authenticator) -> 
         founders: config.peers().into_keys().chain([config.id]).collect(),
         authenticator: authenticator.clone(),
         settings: CommonSettings::of(config),
-        api: config.api,
+        splits: config.tikv.splits(),
         signer: Arc::new(Signer::new(&config.data_dir)),
         ..ClusterState::default()
     })

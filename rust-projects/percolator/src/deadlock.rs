@@ -79,13 +79,35 @@ impl WaitGraph {
             let cycle = std::iter::once(wait.clone()).chain(path).collect();
             return Err(Deadlock { cycle });
         }
-        let edge = Edge {
-            key: wait.key.clone(),
-            since_ms: now_ms,
-        };
-        let holders = self.edges.entry(wait.waiter).or_default();
-        holders.insert(wait.holder, edge);
+        self.insert(wait.waiter, wait.holder, wait.key.clone(), now_ms);
         Ok(())
+    }
+
+    /// Lets all `waiters` wait for the lock of `holder` on `key`, with a single search of the graph. Returns the waiters that would cause a
+    /// deadlock; their waits are not added.
+    pub fn wait_all(
+        &mut self,
+        waiters: impl Iterator<Item = Timestamp>,
+        holder: Timestamp,
+        key: &Bytes,
+        now_ms: u64,
+    ) -> BTreeSet<Timestamp> {
+        let (mut reached, mut todo) = (BTreeSet::from([holder]), vec![holder]);
+        while let Some(at) = todo.pop() {
+            let holders = self.edges.get(&at).into_iter().flat_map(BTreeMap::keys);
+            todo.extend(holders.filter(|&&next| reached.insert(next)));
+        }
+        let (refused, others): (BTreeSet<_>, _) =
+            waiters.partition(|waiter| reached.contains(waiter));
+        for waiter in others {
+            self.insert(waiter, holder, key.clone(), now_ms);
+        }
+        refused
+    }
+
+    fn insert(&mut self, waiter: Timestamp, holder: Timestamp, key: Bytes, since_ms: u64) {
+        let holders = self.edges.entry(waiter).or_default();
+        holders.insert(holder, Edge { key, since_ms });
     }
 
     /// Removes the wait of `waiter` for `holder`.
@@ -172,6 +194,16 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    #[test]
+    fn wait_all_refuses_only_waiters_that_close_a_cycle() {
+        let (mut graph, key) = (WaitGraph::new(), Bytes::new());
+        for (waiter, holder) in [(1, 2), (2, 3)] {
+            graph.wait_all([Timestamp(waiter)].into_iter(), Timestamp(holder), &key, 0);
+        }
+        let refused = graph.wait_all([3, 4].map(Timestamp).into_iter(), Timestamp(1), &key, 0);
+        assert_eq!((refused, graph.len()), ([Timestamp(3)].into(), 3));
+    }
 
     fn wait(waiter: u64, holder: u64) -> WaitFor {
         WaitFor {

@@ -50,6 +50,8 @@ pub enum ConflictReason {
     RolledBack,
     /// Another transaction committed the key after `for_update_ts`. Lock the key again with a newer `for_update_ts`.
     Pessimistic,
+    /// The read demands the latest version, but another transaction has changed the key after the read's timestamp.
+    NotLatest,
 }
 
 /// Reasons why the store refuses a request, and what the client should do then.

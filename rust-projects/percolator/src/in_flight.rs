@@ -136,8 +136,8 @@ fn refuse<'a>(
     mut in_flight: impl Iterator<Item = &'a LockInfo>,
     at: &ReadAt,
 ) -> Result<(), Refusal> {
-    match in_flight.find(|lock| lock.min_commit_ts <= at.ts && !at.bypass.contains(&lock.start_ts))
-    {
+    let matters = |lock: &LockInfo| at.must_be_latest || lock.min_commit_ts <= at.ts;
+    match in_flight.find(|lock| matters(lock) && !at.bypass.contains(&lock.start_ts)) {
         None => Ok(()),
         Some(lock) => Err(Refusal::Locked(vec![lock.clone()])),
     }

@@ -8,7 +8,7 @@
 //!
 //! # What it guarantees
 //!
-//! While a transaction holds the lock, the key has no commits above the for-update timestamp. All keys of a request are locked, or none. A repeated
+//! While a transaction holds the lock, the key has no commits above the for-update timestamp, except those that [`Acquire::accepts_up_to`] allows. All keys of a request are locked, or none. A repeated
 //! request changes nothing. A request that arrives after the transaction was committed or rolled back on the key is refused.
 //!
 //! # Limits
@@ -55,6 +55,9 @@ pub struct Acquire {
     pub start_ts: Timestamp,
     /// Timestamp up to which the transaction has seen all changes of the keys; not below `start_ts`.
     pub for_update_ts: Timestamp,
+    /// Commits up to this timestamp are not conflicts, even above `for_update_ts`. Set it only if the transaction uses the values in the
+    /// reply, and commits above this timestamp. Otherwise it is [`Timestamp::ZERO`].
+    pub accepts_up_to: Timestamp,
     /// Lifetime of the locks, counted from the transaction's start, in milliseconds.
     pub ttl_ms: u64,
     /// Lower limit for the transaction's commit timestamp.
@@ -110,7 +113,7 @@ fn acquire_key(
         Some(_) => {}
         None => must_be_unchanged(columns, request, key)?,
     }
-    // The key has no commit above the lock's for-update timestamp: this was checked above, or when the transaction got its lock.
+    // The key has no commit that conflicts with the lock: this was checked above, or when the transaction got its lock.
     let visible = columns.visible(key, Timestamp::MAX)?;
     let existing = visible.as_ref().map(|(_, write)| write.start_ts);
     if let Some(existing_start_ts) = existing.filter(|_| request.must_be_new && held.is_none()) {
@@ -142,7 +145,9 @@ fn must_be_unchanged(columns: MvccReader<'_>, request: &Acquire, key: &Bytes) ->
             .into());
         }
         Some(Fate::RolledBack) => ConflictReason::RolledBack,
-        None if commit_ts > request.for_update_ts => ConflictReason::Pessimistic,
+        None if commit_ts > request.for_update_ts.max(request.accepts_up_to) => {
+            ConflictReason::Pessimistic
+        }
         None => return Ok(()),
     };
     Err(Refusal::WriteConflict {

@@ -34,8 +34,8 @@ use crate::columns::rest_of;
 use crate::decided::Draft;
 use crate::request::Announced;
 use crate::{
-    ConcurrencyManager, Decided, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result,
-    Ticket, Timestamp,
+    ConcurrencyManager, ConflictReason, Decided, Lock, LockInfo, LockKind, MvccReader, Refusal,
+    Request, Result, Ticket, Timestamp, WriteKind,
 };
 
 /// Timestamp of a read, and the locks that it may ignore.
@@ -48,6 +48,9 @@ pub struct ReadAt {
     pub bypass: BTreeSet<Timestamp>,
     /// Start timestamps of transactions that are committed at or below `ts`: their locks are read as committed values.
     pub access: BTreeSet<Timestamp>,
+    /// True to refuse the read with [`Refusal::WriteConflict`] if a key was changed above `ts`, or is being changed. TiKV calls this isolation
+    /// level `RcCheckTs`.
+    pub must_be_latest: bool,
 }
 
 impl ReadAt {
@@ -206,6 +209,9 @@ fn read(
     lock: Option<&Lock>,
     at: &ReadAt,
 ) -> Result<std::result::Result<Option<Bytes>, LockInfo>> {
+    if at.must_be_latest {
+        check_latest(columns, key, lock, at)?;
+    }
     if let Some(lock) = lock {
         match meet(key, lock, at) {
             Met::Pass => {}
@@ -214,6 +220,42 @@ fn read(
         }
     }
     columns.value(key, at.ts).map(Ok)
+}
+
+/// Refuses a read if `key` has a version above the read's timestamp, or a lock that announces a new version.
+fn check_latest(
+    columns: MvccReader<'_>,
+    key: &[u8],
+    lock: Option<&Lock>,
+    at: &ReadAt,
+) -> Result<()> {
+    let conflict = |conflict_start_ts, conflict_commit_ts| {
+        Err(Refusal::WriteConflict {
+            reason: ConflictReason::NotLatest,
+            key: Bytes::copy_from_slice(key),
+            primary: Bytes::new(),
+            start_ts: at.ts,
+            conflict_start_ts,
+            conflict_commit_ts,
+        }
+        .into())
+    };
+    if let Some(lock) = lock
+        && matches!(lock.kind, LockKind::Put | LockKind::Delete)
+        && !at.bypass.contains(&lock.start_ts)
+    {
+        return conflict(lock.start_ts, Timestamp::ZERO);
+    }
+    for record in columns.records(key, Timestamp::MAX) {
+        let (commit_ts, write) = record?;
+        if commit_ts <= at.ts {
+            break;
+        }
+        if matches!(write.kind, WriteKind::Put | WriteKind::Delete) {
+            return conflict(write.start_ts, commit_ts);
+        }
+    }
+    Ok(())
 }
 
 /// Returns the value that `key` will have after `lock` is committed.

@@ -23,6 +23,12 @@ pub mod tikv {
     pub mod errorpb {
         tonic::include_proto!("errorpb");
     }
+    pub mod etcdserverpb {
+        tonic::include_proto!("etcdserverpb");
+    }
+    pub mod health {
+        tonic::include_proto!("grpc.health.v1");
+    }
     pub mod keyspacepb {
         tonic::include_proto!("keyspacepb");
     }

@@ -1,32 +1,105 @@
-//! Engine `tikv`: implements the traits of the crate `storage` with the TiKV client.
+//! Engine `tikv`: implements the traits of the crate `storage`.
 
 use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
+use percolator::{LOGICAL_BITS, Timestamp};
+use proto::tikv::kvrpcpb as kv;
 use storage::{
     Batch, Direction, Engine, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader,
     Result, Snapshots, flatten,
 };
-use tikv_client::TimestampExt;
+use tokio::time::Instant;
 
 use crate::Address;
-use crate::client::{Client, Pauses};
+use crate::client::Client;
+use crate::cluster::Pauses;
 use crate::view::{View, failed};
-use crate::write::{Effect, Outcome, begin, check, commit};
+use crate::write::{Commit, Outcome};
 
 /// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes the namespace.
 pub(crate) const MAX_KEY_BYTES: usize = 4 << 10;
 /// Longest value in bytes: a pair must fit in a reply, which is shorter than 4 MiB.
 const MAX_VALUE_BYTES: usize = 3 << 20;
-/// Largest batch in bytes. Together with the list of its keys it stays well below 16 MiB, the limit for a request.
+/// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks expire.
 const MAX_BATCH_BYTES: usize = 8 << 20;
 /// Maximum number of keys that a batch may change, including those that its range deletions find.
-const MAX_BATCH_KEYS: usize = 16_384;
-/// Maximum number of attempts to write a batch that conflicts with other transactions.
-pub(crate) const ATTEMPTS: u32 = 64;
+pub const MAX_BATCH_KEYS: usize = 16_384;
+
+/// The changes of a transaction.
+#[derive(Debug, Default)]
+pub struct Changes {
+    /// The new value of each key; `None` deletes the key.
+    pub writes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Further keys that must not change between the start of the transaction and its commit.
+    pub locks: BTreeSet<Bytes>,
+}
+
+impl Changes {
+    /// Returns the effect of `batch` on the keys of `reader`. Replaces each range deletion by deletions of the keys in the range.
+    ///
+    /// # Errors
+    /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`], and the errors of `reader`.
+    pub fn of(batch: &Batch, reader: &dyn Reader) -> Result<Self> {
+        let too_many = || Error::TooManyKeys {
+            max: MAX_BATCH_KEYS,
+        };
+        let found = Cell::new(0_usize);
+        let keys = |range: &KeyRange| -> Keys<'static> {
+            let counted = reader.scan_keys(range, Direction::Forward).map(|key| {
+                found.update(|found| found + 1);
+                if found.get() > MAX_BATCH_KEYS {
+                    Err(too_many())
+                } else {
+                    key
+                }
+            });
+            // Collect the keys, because the iterator refers to the local variable `found` and cannot be returned.
+            Box::new(
+                counted
+                    .take(MAX_BATCH_KEYS + 1)
+                    .collect::<Vec<_>>()
+                    .into_iter(),
+            )
+        };
+        let changes = Self {
+            writes: flatten(batch, keys)?,
+            locks: BTreeSet::new(),
+        };
+        changes.check().map(|()| changes)
+    }
+
+    /// Checks that the changes are small enough for one batch.
+    ///
+    /// # Errors
+    /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`].
+    pub fn check(&self) -> Result<()> {
+        let only_locked = self
+            .locks
+            .iter()
+            .filter(|key| !self.writes.contains_key(*key));
+        if self.writes.len() + only_locked.count() > MAX_BATCH_KEYS {
+            return Err(Error::TooManyKeys {
+                max: MAX_BATCH_KEYS,
+            });
+        }
+        let sizes = self
+            .writes
+            .iter()
+            .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
+        match sizes.sum() {
+            ..=MAX_BATCH_BYTES => Ok(()),
+            len => Err(Error::BatchTooLarge {
+                len,
+                max: MAX_BATCH_BYTES,
+            }),
+        }
+    }
+}
 
 /// The time limits of an engine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +108,7 @@ pub struct Options {
     /// `connect` fails at once.
     pub connect_patience: Duration,
     /// Time after which a read or write gives up, for example during leader elections or while other clients hold
-    /// locks. The locks of a dead client last up to 20 s.
+    /// locks. The locks of a dead client usually last 3 s.
     pub patience: Duration,
 }
 
@@ -55,12 +128,11 @@ pub struct TikvEngine {
     /// Locked exclusively for batches with range deletions: a transaction does not detect keys that are added to a
     /// range after it has read the range.
     ranges: Arc<RwLock<()>>,
-    address: Address,
 }
 
 impl fmt::Debug for TikvEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("TikvEngine").field(&self.address).finish()
+        f.debug_tuple("TikvEngine").field(self.address()).finish()
     }
 }
 
@@ -68,8 +140,7 @@ impl TikvEngine {
     /// Connects with the default [`Options`].
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the cluster has no key spaces (a TiKV without
-    /// `storage.api-version = 2`).
+    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the cluster refuses transactions.
     pub fn connect(address: &Address) -> Result<Self> {
         Self::connect_with(address, &Options::default())
     }
@@ -82,13 +153,12 @@ impl TikvEngine {
         Ok(Self {
             client: Arc::new(Client::connect(address, options)?),
             ranges: Arc::default(),
-            address: address.clone(),
         })
     }
 
     /// Returns the cluster's address.
     pub fn address(&self) -> &Address {
-        &self.address
+        self.client.cluster.address()
     }
 
     /// Sets `key` to `value` unless it has a value; in that case returns the existing value. If several processes call
@@ -99,98 +169,133 @@ impl TikvEngine {
     pub fn put_if_absent(&self, key: &[u8], value: &[u8]) -> Result<Option<Bytes>> {
         self.limits().check_put(key.len(), value.len())?;
         let _beside = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
-        self.transact(&mut |view| {
-            Ok(match view.get(key)? {
-                Some(found) => Decision::Leave(found),
-                None => {
-                    let value = Some(Bytes::copy_from_slice(value));
-                    Decision::Write([(self.client.space.key(key), value)].into())
-                }
-            })
+        self.transact(|view| {
+            let (found, mut changes) = (view.get(key)?, Changes::default());
+            if found.is_none() {
+                changes.writes.insert(
+                    Bytes::copy_from_slice(key),
+                    Some(Bytes::copy_from_slice(value)),
+                );
+            }
+            Ok((found, changes))
         })
     }
 
-    fn view(&self) -> Result<View> {
-        Ok(View {
+    /// Returns the current content of the namespace.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`].
+    pub fn view(&self) -> Result<View> {
+        let now = self
+            .client
+            .run(|session| async move { session.cluster.timestamp(session.until).await });
+        Ok(self.view_at(now?))
+    }
+
+    /// Returns the content of the namespace at a timestamp that the cluster has issued.
+    pub fn view_at(&self, at: Timestamp) -> View {
+        View {
             client: Arc::clone(&self.client),
-            at: self.client.now()?,
-        })
-    }
-
-    /// Runs `decide` in a transaction and commits the changes that it returns. Starts again with a new transaction if
-    /// another one wrote the same keys first. Returns the value in [`Decision::Leave`], otherwise `None`.
-    fn transact(&self, decide: &mut dyn FnMut(&View) -> Result<Decision>) -> Result<Option<Bytes>> {
-        let session = self.client.session();
-        let mut pauses = Pauses::default();
-        for attempt in 0..ATTEMPTS {
-            if attempt > 0 && !session.has_time_to_write() {
-                return Err(session.contended(attempt));
-            }
-            let transaction = self.client.run(begin(session.clone()))?;
-            let view = View {
-                client: Arc::clone(&self.client),
-                at: transaction.start_timestamp(),
-            };
-            let marker = self.client.space.marker(view.at.version());
-            let effect = match decide(&view)? {
-                Decision::Leave(found) => return Ok(Some(found)),
-                Decision::Write(effect) if effect.is_empty() => return Ok(None),
-                Decision::Write(effect) => effect,
-            };
-            let committing = commit(session.clone(), transaction, marker, effect);
-            let (outcome, after) = self.client.run_commit(&session, async move {
-                let outcome = committing.await?;
-                if outcome == Outcome::Beaten {
-                    pauses.next().await;
-                }
-                Ok((outcome, pauses))
-            })?;
-            if outcome == Outcome::Committed {
-                return Ok(None);
-            }
-            pauses = after;
+            at,
         }
-        Err(session.contended(ATTEMPTS))
     }
 
-    /// Returns the changes that `batch` makes to the keys of `view`, with one entry for each key.
-    fn effect(&self, view: &View, batch: &Batch) -> Result<Effect> {
-        let found = Cell::new(0_usize);
-        let keys = |range: &KeyRange| -> Keys<'static> {
-            let counted = view.scan_keys(range, Direction::Forward).map(|key| {
-                found.set(found.get() + 1);
-                match found.get() > MAX_BATCH_KEYS {
-                    true => Err(Error::TooManyKeys {
-                        max: MAX_BATCH_KEYS,
-                    }),
-                    false => key,
+    /// Returns the id of the region that contained `key` at the last request; `None` if it is unknown. Sends no request.
+    pub fn known_region(&self, key: &[u8]) -> Option<u64> {
+        self.client
+            .cluster
+            .known_region(&self.client.space.key(key))
+    }
+
+    /// Runs `decide` on the current content, commits the changes that it returns, and returns its result. Starts again if another
+    /// transaction has written one of the keys in the meantime.
+    ///
+    /// # Errors
+    /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`], [`Error::Unreachable`], [`Error::Backend`] and the
+    /// errors of `decide`, nothing was written.
+    pub fn transact<T, E: From<Error>>(
+        &self,
+        mut decide: impl FnMut(&View) -> std::result::Result<(T, Changes), E>,
+    ) -> std::result::Result<T, E> {
+        let (limit, mut pauses, mut attempts) = (self.client.session(), Pauses::default(), 0);
+        loop {
+            let began = Instant::now();
+            let view = self.view()?;
+            let (result, changes) = decide(&view)?;
+            if changes.writes.is_empty() {
+                return Ok(result);
+            }
+            let (start, mutations) = (view.at, self.mutations(changes));
+            if self.client.run(|session| {
+                Commit {
+                    session,
+                    start,
+                    began,
+                    mutations,
                 }
-            });
-            // Collect the keys into a list, because the iterator refers to the local variable `found` and cannot be
-            // returned.
-            let keys: Vec<_> = counted.take(MAX_BATCH_KEYS + 1).collect();
-            Box::new(keys.into_iter())
-        };
-        let effect: Effect = flatten(batch, keys)?
-            .into_iter()
-            .map(|(key, value)| (self.client.space.key(&key), value))
-            .collect();
-        // Raise the limit by 256 bytes per key, because each key now begins with the prefix of its namespace.
-        check(
-            &effect,
-            MAX_BATCH_KEYS,
-            MAX_BATCH_BYTES + MAX_BATCH_KEYS * 256,
-        )?;
-        Ok(effect)
+                .run()
+            })? == Outcome::Committed
+            {
+                return Ok(result);
+            }
+            attempts += 1;
+            std::thread::sleep(
+                pauses
+                    .next(limit.until)
+                    .ok_or_else(|| limit.contended(attempts))?,
+            );
+        }
     }
-}
 
-/// The decision of a transaction after its reads.
-enum Decision {
-    /// Write nothing, because the key already has a value, which this variant contains.
-    Leave(Bytes),
-    /// Write these changes.
-    Write(Effect),
+    fn mutations(&self, changes: Changes) -> Vec<kv::Mutation> {
+        // A key that is too long cannot exist, so it needs no lock.
+        let locks = changes
+            .locks
+            .into_iter()
+            .filter(|key| key.len() <= MAX_KEY_BYTES);
+        let mut all: BTreeMap<_, _> = locks
+            .map(|key| (key, (kv::Op::Lock, Bytes::new())))
+            .collect();
+        all.extend(changes.writes.into_iter().map(|(key, value)| match value {
+            Some(value) => (key, (kv::Op::Put, value)),
+            None => (key, (kv::Op::Del, Bytes::new())),
+        }));
+        let mutation = |(key, (op, value)): (Bytes, (kv::Op, _))| kv::Mutation {
+            op: op.into(),
+            key: self.client.space.key(&key),
+            value,
+            ..kv::Mutation::default()
+        };
+        all.into_iter().map(mutation).collect()
+    }
+
+    /// Allows the cluster to remove the versions that were replaced more than `age` ago, in all namespaces and of all other applications.
+    /// First resolves the locks of older transactions, because their outcome could not be found afterwards.
+    ///
+    /// With API version 2, it resolves only the locks in the default keyspace, so the cluster must not have data in other keyspaces.
+    ///
+    /// # Errors
+    /// [`Error::Unreachable`]; [`Error::Contended`] if such an old transaction is still running.
+    pub fn collect_garbage(&self, age: Duration) -> Result<()> {
+        let now_ms = self.view()?.at.physical_ms();
+        let wanted = Timestamp(now_ms.saturating_sub(age.as_millis() as u64) << LOGICAL_BITS);
+        // TiKV's placement driver expects this name from the program that moves the safe point.
+        let lowest = self
+            .client
+            .run(|session| async move { session.hold("gc_worker", wanted, i64::MAX).await })?;
+        let safe_point = wanted.min(lowest);
+        let (mut next, end) = self.client.all_keys();
+        loop {
+            next = self
+                .client
+                .run(|session| async move { session.resolve_old_locks(&next, safe_point).await })?;
+            if next.is_empty() || (!end.is_empty() && next >= end) {
+                return self
+                    .client
+                    .run(|session| async move { session.set_safe_point(safe_point).await });
+            }
+        }
+    }
 }
 
 impl Reader for TikvEngine {
@@ -259,8 +364,7 @@ impl Engine for TikvEngine {
                 (None, Some(beside.unwrap_or_else(PoisonError::into_inner)))
             }
         };
-        let decide = &mut |view: &View| self.effect(view, batch).map(Decision::Write);
-        self.transact(decide).map(drop)
+        self.transact(|view| Ok(((), Changes::of(batch, view)?)))
     }
 }
 

@@ -1,206 +1,246 @@
-//! Commits a batch as one transaction, and finds out whether it was committed.
+//! Commits a transaction: in one phase if one request can carry it, otherwise in two (Percolator paper, section 2.2, Figure 6).
 //!
-//! The client (0.4.0) has a bug: if it cannot find the region of a transaction's keys, for example during a leader
-//! election, it loses the error (`stream::iter(Err(..))` is an empty stream), sends nothing, and reports success. So a
-//! success that the client reports must be verified.
-//!
-//! Each transaction therefore also writes a marker: its own start timestamp, which is unique. The marker is the first
-//! write, which makes it the primary key. The transaction is committed if and only if the marker can be read at the
-//! commit timestamp that the client returns. In its own retries the client could lose a part of a batch in the same
-//! way, so these are disabled.
+//! If the reply to the deciding request is lost, the client asks for the status of the primary key, and lets the store roll the transaction
+//! back unless it is committed. The outcome is therefore unknown only if the cluster stays unreachable.
 
-use std::collections::BTreeMap;
+use std::time::Duration;
 
 use bytes::Bytes;
+use percolator::Timestamp;
+use proto::tikv::kvrpcpb::{self as kv, Action};
 use storage::{Error, Result};
-use tikv_client::transaction::Mutation;
-use tikv_client::{Timestamp, TimestampExt, Transaction};
-use tokio::time::timeout_at;
+use tokio::time::Instant;
 
-use crate::client::{Pauses, Session, backend, for_reading, for_writing};
-use crate::failure::{Verdict, of_commit};
+use crate::cluster::{Cluster, Failure, Route, Sent};
+use crate::session::{Session, refused};
 
-/// The effect of a batch: for each key of the cluster a value, or `None` for a deletion.
-pub(crate) type Effect = BTreeMap<Vec<u8>, Option<Bytes>>;
+/// Size of the keys and values after which no further key is added to a request, in bytes.
+const REQUEST_BYTES: usize = 2 << 20;
+/// Lifetime of the locks after the commit has begun, in milliseconds. Each key adds one millisecond.
+const LOCK_TTL_MS: u64 = 3000;
 
-/// The outcome of committing a transaction.
+const CLEANUP_TIME: Duration = Duration::from_secs(1);
+
+/// The outcome of a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Outcome {
-    /// The transaction was committed.
     Committed,
-    /// The transaction conflicted with another one and wrote nothing.
-    Beaten,
+    /// The transaction wrote nothing, and never will. A new transaction may succeed.
+    Aborted,
 }
 
-/// Begins a transaction.
-///
-/// # Errors
-/// [`Error::Unreachable`].
-pub(crate) async fn begin(session: Session) -> Result<Transaction> {
-    let attempt = || session.tikv.begin_with_options(for_writing());
-    session.persist(attempt).await
+/// A transaction that is ready to commit.
+pub(crate) struct Commit {
+    pub(crate) session: Session,
+    pub(crate) start: Timestamp,
+    /// The time at which the client asked for `start`.
+    pub(crate) began: Instant,
+    /// Sorted by key, and not empty. The first key is the primary key.
+    pub(crate) mutations: Vec<kv::Mutation>,
 }
 
-/// Commits `effect` together with a marker under the key `marker`. All reads of the transaction must have been made at
-/// its start timestamp.
-///
-/// # Errors
-/// [`Error::Undetermined`]; [`Error::Backend`] for changes that the cluster rejects.
-pub(crate) async fn commit(
-    session: Session,
-    mut transaction: Transaction,
-    marker: Vec<u8>,
-    effect: Effect,
-) -> Result<Outcome> {
-    let start = transaction.start_timestamp().version();
-    let keys = effect.keys().cloned();
-    let keys: Vec<_> = std::iter::once(marker.clone()).chain(keys).collect();
-    let mark = Mutation::Put(marker.clone().into(), start.to_be_bytes().into());
-    let mutations = effect.into_iter().map(|(key, value)| match value {
-        Some(value) => Mutation::Put(key.into(), value.into()),
-        None => Mutation::Delete(key.into()),
-    });
-    let mutations = std::iter::once(mark).chain(mutations);
-    let staged = transaction.batch_mutate(mutations).await;
-    staged.map_err(|error| backend(&error))?;
-    let mut pauses = Pauses::default();
-    // The error of an earlier attempt whose outcome is unknown.
-    let mut doubt: Option<String> = None;
-    loop {
-        let error = match timeout_at(session.until, transaction.commit()).await {
-            Ok(Ok(at)) => {
-                return match (verify(&session, &marker, start, at).await?, doubt) {
-                    // An earlier attempt may have been committed, and another transaction may have overwritten its
-                    // marker.
-                    (Outcome::Beaten, Some(cause)) => Err(session.undetermined(cause)),
-                    (outcome, _) => Ok(outcome),
-                };
-            }
-            Ok(Err(error)) => error,
-            Err(_) => {
-                let cause = doubt.unwrap_or_else(|| "no reply before the time limit".to_owned());
-                return Err(session.undetermined(cause));
-            }
-        };
-        match (of_commit(&error, start), &doubt) {
-            (Verdict::Committed, _) => return Ok(Outcome::Committed),
-            (Verdict::RolledBack, _) | (Verdict::Conflict, None) => {
-                clean_up(&session, &mut transaction).await;
-                return Ok(Outcome::Beaten);
-            }
-            (Verdict::Fatal, None) => {
-                clean_up(&session, &mut transaction).await;
-                return Err(backend(&error));
-            }
-            (Verdict::Conflict, Some(cause)) => {
-                let outcome = look_back(&session, &marker, start, cause).await?;
-                if outcome == Outcome::Beaten {
-                    clean_up(&session, &mut transaction).await;
+/// Returns the first of `mutations` that one request along `route` can carry.
+fn fitting<'a>(mutations: &'a [kv::Mutation], route: &Route) -> &'a [kv::Mutation] {
+    let mut bytes = 0;
+    let fits = |mutation: &&kv::Mutation| {
+        let has_room = bytes < REQUEST_BYTES;
+        bytes += mutation.key.len() + mutation.value.len() + mutations[0].key.len();
+        has_room && route.contains(&mutation.key)
+    };
+    &mutations[..mutations.iter().take_while(fits).count()]
+}
+
+impl Commit {
+    /// Commits the transaction.
+    ///
+    /// # Errors
+    /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was written.
+    pub(crate) async fn run(self) -> Result<Outcome> {
+        let Session { cluster, until, .. } = &self.session;
+        let route = cluster.route(self.primary(), *until).await?;
+        if fitting(&self.mutations, &route).len() == self.mutations.len() {
+            let request = self.prewrite(route.clone(), &self.mutations, true);
+            match cluster
+                .attempt(&route, Cluster::single_attempt(*until), request)
+                .await
+            {
+                Ok(reply) if !reply.errors.is_empty() => {
+                    return self.handle_refusal(reply.errors).await;
                 }
-                return Ok(outcome);
+                Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(Outcome::Committed),
+                // The store has only locked the keys.
+                Ok(_) => {}
+                Err(Failure::Temporary(cause)) => return self.find_outcome(cause).await,
+                Err(failure) => return Err(cluster.error(failure)),
             }
-            (Verdict::Fatal, Some(_)) => return Err(session.undetermined(error.to_string())),
-            // Commit the same transaction again, with the same timestamp: it takes effect only once, and the reply
-            // shows its outcome.
-            (Verdict::Again, _) => doubt = Some(error.to_string()),
+        } else if let Some(outcome) = self.prewrite_all().await.transpose() {
+            return outcome;
         }
-        pauses.next().await;
-        find_regions(&session, &keys, start).await;
+        match cluster.timestamp(*until).await {
+            Ok(commit_ts) => self.commit_locked(commit_ts).await,
+            Err(error) => {
+                self.finish(&self.mutations, Timestamp::ZERO).await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Returns a session that has time to end the transaction, even if the commit has used up its own time.
+    fn extended(&self) -> Session {
+        let until = self.session.until.max(Instant::now() + CLEANUP_TIME);
+        Session {
+            until,
+            ..self.session.clone()
+        }
+    }
+
+    fn primary(&self) -> &Bytes {
+        &self.mutations[0].key
+    }
+
+    async fn prewrite(
+        &self,
+        route: Route,
+        mutations: &[kv::Mutation],
+        try_one_pc: bool,
+    ) -> Sent<kv::PrewriteResponse> {
+        let count = self.mutations.len() as u64;
+        let request = kv::PrewriteRequest {
+            context: route.context(self.session.version),
+            mutations: mutations.to_vec(),
+            primary_lock: self.primary().clone(),
+            start_version: self.start.0,
+            lock_ttl: self.began.elapsed().as_millis() as u64 + LOCK_TTL_MS + count,
+            txn_size: count,
+            try_one_pc,
+            ..kv::PrewriteRequest::default()
+        };
+        route.store().kv_prewrite(request).await
+    }
+
+    /// Locks all keys, in their order. Returns `None` if this has succeeded.
+    async fn prewrite_all(&self) -> Result<Option<Outcome>> {
+        let mut locked = 0;
+        while let Some(first) = self.mutations.get(locked) {
+            let rest = &self.mutations[locked..];
+            let send = |route: Route| {
+                let mutations = fitting(rest, &route);
+                self.prewrite(route, mutations, false)
+            };
+            match self
+                .session
+                .cluster
+                .call(&first.key, self.session.until, send)
+                .await
+            {
+                Ok((reply, route)) if reply.errors.is_empty() => {
+                    locked += fitting(rest, &route).len()
+                }
+                failed => {
+                    // A request without a reply may have locked its keys.
+                    let count = if failed.is_ok() {
+                        locked
+                    } else {
+                        self.mutations.len()
+                    };
+                    self.finish(&self.mutations[..count], Timestamp::ZERO).await;
+                    return self.handle_refusal(failed?.0.errors).await.map(Some);
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    /// Commits the primary key and the other keys in its region. Then commits the remaining keys.
+    async fn commit_locked(&self, commit_ts: Timestamp) -> Result<Outcome> {
+        let send = |route: Route| async move {
+            let request = kv::CommitRequest {
+                context: route.context(self.session.version),
+                start_version: self.start.0,
+                keys: keys_of(fitting(&self.mutations, &route)),
+                commit_version: commit_ts.0,
+            };
+            route.store().kv_commit(request).await
+        };
+        let cause = match self
+            .session
+            .cluster
+            .call(self.primary(), self.session.until, send)
+            .await
+        {
+            Ok((kv::CommitResponse { error: None, .. }, route)) => {
+                let count = fitting(&self.mutations, &route).len();
+                self.finish(&self.mutations[count..], commit_ts).await;
+                return Ok(Outcome::Committed);
+            }
+            Ok(_) => "the commit was refused".to_owned(),
+            Err(error) => error.to_string(),
+        };
+        let outcome = self.find_outcome(cause).await?;
+        let commit_ts = if outcome == Outcome::Committed {
+            commit_ts
+        } else {
+            Timestamp::ZERO
+        };
+        self.finish(&self.mutations, commit_ts).await;
+        Ok(outcome)
+    }
+
+    /// Commits the locks of `mutations`, or removes them if `commit_ts` is zero.
+    async fn finish(&self, mutations: &[kv::Mutation], commit_ts: Timestamp) {
+        // If this fails, the next client that meets the locks resolves them.
+        let _ = self
+            .extended()
+            .finish(&keys_of(mutations), self.start.0, commit_ts.0)
+            .await;
+    }
+
+    /// Handles a refused prewrite. Resolves the locks that were in the way, so that the next transaction can succeed.
+    async fn handle_refusal(&self, errors: Vec<kv::KeyError>) -> Result<Outcome> {
+        if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
+            return Err(refused(error));
+        }
+        let locks: Vec<_> = errors
+            .into_iter()
+            .filter_map(|error| error.locked)
+            .collect();
+        if !locks.is_empty() {
+            self.session.resolve(locks).await?;
+        }
+        Ok(Outcome::Aborted)
+    }
+
+    /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is unknown so far.
+    async fn find_outcome(&self, cause: String) -> Result<Outcome> {
+        let session = self.extended();
+        let status = session.status(kv::CheckTxnStatusRequest {
+            primary_key: self.primary().clone(),
+            lock_ts: self.start.0,
+            current_ts: u64::MAX,
+            rollback_if_not_exist: true,
+            ..kv::CheckTxnStatusRequest::default()
+        });
+        let is_rolled_back = |status: &kv::CheckTxnStatusResponse| {
+            let is_final = matches!(
+                status.action(),
+                Action::NoAction | Action::TtlExpireRollback | Action::LockNotExistRollback
+            );
+            is_final && status.error.is_none() && status.lock_ttl == 0
+        };
+        match status.await {
+            Ok(status) if status.commit_version != 0 => Ok(Outcome::Committed),
+            Ok(status) if is_rolled_back(&status) => Ok(Outcome::Aborted),
+            _ => Err(Error::Undetermined {
+                address: self.session.cluster.address().to_string(),
+                cause,
+            }),
+        }
     }
 }
 
-/// Reads the marker of a transaction that the client reports as committed at `at`, to check that it was really
-/// committed.
-async fn verify(
-    session: &Session,
-    marker: &[u8],
-    start: u64,
-    at: Option<Timestamp>,
-) -> Result<Outcome> {
-    let Some(at) = at else {
-        return Err(backend(&"the TiKV client returned no commit timestamp"));
-    };
-    match marker_at(session, marker, at).await {
-        Ok(Some(found)) if found == start.to_be_bytes() => Ok(Outcome::Committed),
-        Ok(_) => Ok(Outcome::Beaten),
-        Err(error) => Err(session.undetermined(error.to_string())),
-    }
-}
-
-/// Finds out whether a transaction was committed. Called when a commit had an unknown outcome, and its retry then
-/// failed with a conflict. `cause` is the error of the first attempt.
-async fn look_back(session: &Session, marker: &[u8], start: u64, cause: &str) -> Result<Outcome> {
-    let before = Timestamp::from_version(start.saturating_sub(1));
-    let unknown = |error: Error| session.undetermined(error.to_string());
-    let now = session.persist(|| session.tikv.current_timestamp()).await;
-    let now = marker_at(session, marker, now.map_err(unknown)?).await;
-    let now = now.map_err(unknown)?;
-    if now.as_deref() == Some(&start.to_be_bytes()) {
-        return Ok(Outcome::Committed);
-    }
-    let before = marker_at(session, marker, before).await;
-    match before.map_err(unknown)? == now {
-        true => Ok(Outcome::Beaten),
-        // The outcome is unknown: the transaction may have been committed, and another one may have overwritten its
-        // marker.
-        false => Err(session.undetermined(cause.to_owned())),
-    }
-}
-
-/// Reads the value of the key `marker` at the timestamp `at`. If a transaction still locks the key, waits until the
-/// lock expires and rolls the transaction back.
-async fn marker_at(session: &Session, marker: &[u8], at: Timestamp) -> Result<Option<Vec<u8>>> {
-    let attempt = || {
-        let mut snapshot = session.tikv.snapshot(at.clone(), for_reading());
-        let marker = marker.to_vec();
-        async move { snapshot.get(marker).await }
-    };
-    session.persist(attempt).await
-}
-
-/// Waits until the cluster answers, and makes the client look up the regions and leaders of the keys. Transactions do
-/// not do this themselves; see the module documentation. To make the client do it, reads the keys at a timestamp before
-/// `start`: the locks of the transaction do not block such reads.
-async fn find_regions(session: &Session, keys: &[Vec<u8>], start: u64) {
-    let at = Timestamp::from_version(start.saturating_sub(1));
-    let snapshot = || session.tikv.snapshot(at.clone(), for_reading());
-    let Some(primary) = keys.first() else {
-        return;
-    };
-    let attempt = || {
-        let (mut snapshot, primary) = (snapshot(), primary.clone());
-        async move { snapshot.get(primary).await }
-    };
-    // Errors are ignored: the next commit meets them again.
-    let _ = session.persist(attempt).await;
-    if keys.len() > 1 {
-        let mut snapshot = snapshot();
-        let others = snapshot.batch_get(keys.to_vec());
-        let _ = timeout_at(session.until, others).await;
-    }
-}
-
-/// Removes the locks of a transaction that is *known* not to be committed, so that other clients need not wait until
-/// they expire. (After an unknown outcome this could remove committed keys.)
-async fn clean_up(session: &Session, transaction: &mut Transaction) {
-    // If this fails, other clients resolve the locks.
-    let _ = timeout_at(session.until, transaction.rollback()).await;
-}
-
-/// Returns [`Error::TooManyKeys`] or [`Error::BatchTooLarge`] if `effect` exceeds a limit.
-pub(crate) fn check(effect: &Effect, max_keys: usize, max_bytes: usize) -> Result<()> {
-    if effect.len() > max_keys {
-        return Err(Error::TooManyKeys { max: max_keys });
-    }
-    let bytes = effect
+fn keys_of(mutations: &[kv::Mutation]) -> Vec<Bytes> {
+    mutations
         .iter()
-        .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
-    let len = bytes.sum();
-    match len > max_bytes {
-        true => Err(Error::BatchTooLarge {
-            len,
-            max: max_bytes,
-        }),
-        false => Ok(()),
-    }
+        .map(|mutation| mutation.key.clone())
+        .collect()
 }

@@ -3,6 +3,8 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
+use wire::{Protocol, Reply};
+
 /// Runs every scenario in the folder `tests/scenarios` of a package, and compares the output with the file. `package` is the package's directory.
 /// `play` runs the commands of a scenario, and returns its text with the actual output. If the environment variable `BLESS` is 1, the actual output
 /// is written to the files instead.
@@ -59,4 +61,43 @@ fn first_difference(written: &str, played: &str) -> Option<String> {
         }
     }
     None
+}
+
+/// Formats a reply as it is sent in `protocol`, one line per item.
+pub fn show_reply(reply: &Reply, protocol: Protocol) -> String {
+    let mut wire = Vec::new();
+    reply.encode(protocol, &mut wire);
+    let (mut rest, mut text) = (&wire[..], String::new());
+    while !rest.is_empty() {
+        show_item(&mut rest, 1, &mut text);
+    }
+    text
+}
+
+fn show_item(wire: &mut &[u8], depth: usize, text: &mut String) {
+    let end = wire
+        .windows(2)
+        .position(|pair| pair == b"\r\n")
+        .expect("each item has a line");
+    let (line, rest) = (&wire[..end], &wire[end + 2..]);
+    *wire = rest;
+    let header = std::str::from_utf8(line).expect("the line is text");
+    let number = || header[1..].parse::<i64>().expect("a length");
+    text.extend(std::iter::repeat_n("  ", depth));
+    if matches!(line[0], b'$' | b'=') && number() >= 0 {
+        let (body, rest) = wire.split_at(number() as usize);
+        *wire = &rest[2..];
+        let kind = if line[0] == b'=' { "=" } else { "" };
+        *text += &format!("{kind}\"{}\"\n", body.escape_ascii());
+        return;
+    }
+    *text += &format!("{header}\n");
+    let items = match line[0] {
+        b'*' | b'~' | b'>' => number(),
+        b'%' => number() * 2,
+        _ => 0,
+    };
+    for _ in 0..items {
+        show_item(wire, depth + 1, text);
+    }
 }

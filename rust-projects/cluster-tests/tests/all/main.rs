@@ -12,6 +12,7 @@ mod metrics;
 mod protocol;
 mod prove;
 mod service;
+mod shared_store;
 mod support;
 
 // The general tests for all storage engines. They look for these names in the root of the crate.

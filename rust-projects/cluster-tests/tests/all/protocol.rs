@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use proto::tikv::kvrpcpb::{self, ApiVersion, Context, Op};
+use proto::tikv::kvrpcpb::{self, Context, Op};
 use proto::tikv::metapb::RegionEpoch;
 use proto::tikv::pdpb::{
     GetAllStoresRequest, GetGcSafePointRequest, GetMembersRequest, GetRegionByIdRequest,
@@ -101,7 +101,8 @@ async fn every_node_returns_the_region_of_a_key_and_all_stores() {
             ..ScanRegionsRequest::default()
         });
         let scanned = scanned.await.unwrap().into_inner();
-        assert_eq!(scanned.region_metas, [region]);
+        assert_eq!(scanned.region_metas[0], region);
+        assert!(scanned.region_metas[1].end_key.is_empty());
         let unknown = driver.get_region_by_id(GetRegionByIdRequest {
             region_id: 77,
             ..GetRegionByIdRequest::default()
@@ -170,9 +171,6 @@ async fn request_to_the_wrong_region_or_node_gets_a_specific_error() {
 
     let raw = get(context.clone(), "rk").await;
     assert!(raw.error.unwrap().abort.contains("transactional"));
-    let other = changed(|context| context.set_api_version(ApiVersion::V1));
-    let version = get(other, "xk").await;
-    assert!(version.error.unwrap().abort.contains("API version 2"));
 
     let other = changed(|context| context.region_id = 77);
     let region = get(other, "xk").await.region_error.unwrap();

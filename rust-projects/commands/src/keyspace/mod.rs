@@ -105,6 +105,15 @@ pub fn owns(engine_key: &[u8]) -> bool {
         || engine_key == crate::clock::CLOCK_KEY
 }
 
+/// Returns the engine key of the head that belongs to a head or to an expiry entry.
+pub fn head_key_of(engine_key: &bytes::Bytes) -> Option<bytes::Bytes> {
+    match Database::split(engine_key)? {
+        (_, Column::Heads, _) => Some(engine_key.clone()),
+        (database, Column::Expiry, rest) => Some(database.value_key(rest.get(TIME_BYTES..)?)),
+        _ => None,
+    }
+}
+
 /// Removes the keys of the databases 1 to 15, and all chunks.
 pub(crate) fn clear_new_columns(batch: &mut Batch) {
     let end = vec![NEXT_ID_KEY[0] + 1];

@@ -15,8 +15,8 @@ use kvstore_raft::{DataDirError, MachineError, Operator, SnapshotCheck};
 use serde::{Deserialize, Serialize};
 use storage::file::partial_path;
 
+use crate::backup::{create_private, publish};
 use crate::cluster::report::{Kept, hex};
-use crate::copy::{create_private, publish};
 use crate::failure::Failure;
 use crate::progress::Line;
 

@@ -22,6 +22,7 @@ Examples:
   kvs-server                                 durable store in ./kvs-data, on port 4000 of this machine
   kvs-server --data-dir data --sync interval faster; a power cut may lose the last second
   kvs-server --addr 0.0.0.0:4000 --password-file password
+  kvs-server --store tikv://127.0.0.1:2379/shop
   redis-cli -p 4000 SET greeting hello       any Redis client can use it
 
 Exit codes: 0 stopped as asked, 1 failed, 2 wrong command line.";
@@ -41,6 +42,15 @@ pub struct Args {
     /// Data directory, created if missing [default: kvs-data]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
+
+    /// Keep the data in a cluster of TiKV or kvs-node instead of a directory; several servers can share it
+    #[arg(long, value_name = "tikv://HOST:PORT/NAMESPACE",
+        conflicts_with_all = ["engine", "data_dir", "sync", "sync_interval_ms", "max_memory", "metrics_addr"])]
+    pub store: Option<storage_tikv::Address>,
+
+    /// Let the cluster of --store remove versions that were replaced ten minutes ago. Affects all its applications; do not use it with TiDB
+    #[arg(long, requires = "store")]
+    pub store_gc: bool,
 
     /// When writes are flushed to the disk
     #[arg(long, value_enum, default_value_t = Sync::Always)]
@@ -114,6 +124,12 @@ pub struct Config {
     pub metrics_addr: Option<SocketAddr>,
     /// The storage engine; `None` selects the engine of the existing data.
     pub engine: Option<EngineKind>,
+    /// The cluster that stores the data; `None` if the server uses its data directory.
+    pub store: Option<storage_tikv::Address>,
+    /// True if this server moves the safe point of garbage collection in that cluster.
+    pub collects_garbage: bool,
+    /// For tests: converts a timestamp of that cluster to the time in milliseconds since 1970. The server then leaves expired keys in the cluster.
+    pub store_clock: Option<fn(u64) -> u64>,
     /// The data directory.
     pub data_dir: PathBuf,
     /// When writes are synced to the disk.
@@ -182,8 +198,12 @@ impl Config {
             metrics_addr: args.metrics_addr,
             addr: args.addr,
             engine: args.engine,
+            store: args.store.clone(),
+            collects_garbage: args.store_gc,
+            store_clock: None,
             data_dir: match &args.data_dir {
                 Some(dir) => dir.clone(),
+                None if args.store.is_some() => PathBuf::new(),
                 None => default_data_dir(Path::new("."))?,
             },
             sync: match args.sync {

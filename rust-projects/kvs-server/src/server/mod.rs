@@ -14,6 +14,7 @@ mod host;
 mod http;
 mod open;
 mod pending;
+mod remote;
 #[cfg(test)]
 mod tests;
 
@@ -99,6 +100,10 @@ struct Shared {
 /// # Errors
 /// [`ServerError`] if the server can't start, or can't make all data durable when it stops.
 pub fn run(config: Config) -> Result<(), ServerError> {
+    if let Some(address) = config.store.clone() {
+        let config = fit_resources(config)?;
+        return remote::run(&config, &address, bind(config.addr, "--addr")?);
+    }
     let has_files = config.engine != Some(storage::EngineKind::Memory);
     if has_files && storage::belongs_to_node(&config.data_dir) {
         return Err(ServerError::NodeDirectory(config.data_dir));

@@ -1,11 +1,11 @@
 //! The configuration of a node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use clap::ValueEnum;
+use bytes::Bytes;
 use clap::builder::TypedValueParser;
 use command_line::address;
 use raft::NodeId;
@@ -69,9 +69,9 @@ pub struct Config {
     /// [default: TOKEN in the data directory; for a new cluster, ~/.keyproof-token]
     #[arg(long, value_name = "FILE")]
     pub token_file: Option<PathBuf>,
-    /// TiKV API version of a new cluster; cannot be changed later
-    #[arg(long = "api-version", value_enum, value_name = "VERSION", default_value_t = Api::V2)]
-    pub api: Api,
+    /// Options for TiKV clients.
+    #[command(flatten)]
+    pub tikv: TikvOptions,
     /// Password and certificate files.
     #[command(flatten)]
     pub access: Access,
@@ -167,33 +167,76 @@ impl CommonSettings {
     }
 }
 
-/// A version of TiKV's API and, for version 1, the kind of keys that the cluster stores.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
-pub enum Api {
-    /// Version 2: raw and transactional keys, for clients with a keyspace
-    #[default]
-    #[value(name = "2")]
-    V2,
-    /// Version 1 with raw keys only, for clients without a keyspace
-    #[value(name = "1-raw")]
-    V1Raw,
-    /// Version 1 with transactional keys only, for clients without a keyspace
-    #[value(name = "1-txn")]
-    V1Transactional,
+/// The options of a node that concern only TiKV clients.
+#[derive(Clone, Debug, Default, clap::Args)]
+pub struct TikvOptions {
+    /// For tests of TiKV clients: a key at which the node shows a boundary between two regions; repeat for more. Write a byte such as zero as %00
+    #[arg(long, value_name = "KEY", value_parser = |text: &str| unescape(text).map(|_| text.to_owned()))]
+    pub split_at: Vec<String>,
+    /// Time after which the regions of --split-at split or merge, in milliseconds [default: never]
+    #[arg(long, value_name = "MS", requires = "split_at", value_parser = clap::value_parser!(u64).range(10..))]
+    pub split_interval_ms: Option<u64>,
+    /// Ignored: a cluster serves all API versions. Release 0.1 needed this option
+    #[arg(long, hide = true)]
+    pub api_version: Option<String>,
 }
 
-impl Api {
-    /// Returns the name of the version, as in `--api-version` and in the replicated state.
-    pub(crate) const fn name(self) -> &'static str {
-        match self {
-            Self::V2 => "2",
-            Self::V1Raw => "1-raw",
-            Self::V1Transactional => "1-txn",
-        }
+impl TikvOptions {
+    /// Returns the options as arguments for another node.
+    pub(crate) fn arguments(&self) -> impl Iterator<Item = String> {
+        let keys = self.split_at.iter().map(|key| format!("--split-at={key}"));
+        keys.chain(
+            self.split_interval_ms
+                .map(|ms| format!("--split-interval-ms={ms}")),
+        )
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Option<Self> {
-        let all = Self::value_variants().iter();
-        all.copied().find(|api| api.name().as_bytes() == bytes)
+    /// Returns the boundaries of `--split-at`, for clients without a keyspace and for both kinds of keys in the keyspace.
+    pub(crate) fn splits(&self) -> Splits {
+        let keys = self.split_at.iter().flat_map(|text| unescape(text));
+        let in_keyspaces = keys.flat_map(|key| {
+            [&b""[..], b"r\0\0\0", b"x\0\0\0"].map(|prefix| [prefix, &key].concat())
+        });
+        Splits::new(in_keyspaces, self.split_interval_ms)
+    }
+}
+
+/// The keys at which a node shows boundaries between regions to TiKV clients.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Splits {
+    /// The keys in memory-comparable form, sorted.
+    pub(crate) keys: Vec<Bytes>,
+    /// Time after which the node chooses other boundaries among `keys`, in milliseconds. With `None`, each key is always a boundary.
+    pub(crate) interval_ms: Option<u64>,
+}
+
+impl Splits {
+    pub(crate) fn new(keys: impl Iterator<Item = Vec<u8>>, interval_ms: Option<u64>) -> Self {
+        let keys: BTreeSet<_> = keys
+            .map(|key| percolator::memcomparable_key(&key))
+            .collect();
+        Self {
+            keys: keys.into_iter().map(Bytes::from).collect(),
+            interval_ms,
+        }
+    }
+}
+
+/// Replaces each `%` and the two hexadecimal digits after it by a byte.
+fn unescape(text: &str) -> Result<Vec<u8>, String> {
+    let mut parts = text.split('%');
+    let mut key = parts.next().unwrap_or_default().as_bytes().to_vec();
+    for part in parts {
+        let byte = part
+            .get(..2)
+            .and_then(|hex| u8::from_str_radix(hex, 16).ok());
+        key.push(byte.ok_or("expected two hexadecimal digits after %, as in %00")?);
+        key.extend(&part.as_bytes()[2..]);
+    }
+    match key.first() {
+        None | Some(0xff) => {
+            Err("expected a key that is not empty and does not begin with %ff".into())
+        }
+        Some(_) => Ok(key),
     }
 }

@@ -10,7 +10,7 @@ pub(crate) mod handshake;
 pub(crate) mod http_listener;
 pub(crate) mod metrics;
 pub(crate) mod peer_protocol;
-mod request_memory;
+pub(crate) mod request_memory;
 pub(crate) mod tls;
 pub(crate) mod token;
 

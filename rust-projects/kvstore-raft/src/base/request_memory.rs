@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 
 use axum::body::Body;
 use axum::extract::Request;
+use axum::http::Uri;
 use axum::response::Response;
 use bytes::{Buf, Bytes, BytesMut};
 use hyper::body::{Body as HttpBody, Frame};
@@ -33,7 +34,7 @@ type NextFrame = Option<Result<Frame<Bytes>, axum::Error>>;
 /// There is no memory for the request.
 pub(super) fn answer(
     routes: axum::Router,
-    request: Request,
+    mut request: Request,
     connection: &Arc<Connection>,
     max_bytes: usize,
 ) -> Result<impl Future<Output = Response> + use<>, Status> {
@@ -42,10 +43,20 @@ pub(super) fn answer(
     reservation.raise(REQUEST_BYTES, max_request_bytes)?;
     let method = match request.uri().path() {
         "/pdpb.PD/Tso" => Method::Timestamps,
+        "/pdpb.PD/QueryRegion" => Method::Regions,
+        "/tikvpb.Tikv/BatchCommands" => Method::Batch,
         "/tikvpb.Tikv/RawBatchPut" => Method::PutPairs,
         "/tikvpb.Tikv/KvPrewrite" => Method::Prewrite,
         _ => Method::Other,
     };
+    if method == Method::Batch {
+        request.extensions_mut().insert(Dispatcher {
+            routes: routes.clone(),
+            connection: Arc::clone(connection),
+            max_bytes,
+        });
+    }
+    let uri = request.uri().clone();
     let request = request.map(|body| RequestBody {
         body,
         method,
@@ -55,7 +66,15 @@ pub(super) fn answer(
     });
     let connection = Arc::clone(connection);
     Ok(async move {
-        let Ok(response) = routes.oneshot(request).await;
+        let Ok(mut response) = routes.oneshot(request).await;
+        // tonic gives no message for a method that does not exist.
+        if response
+            .headers()
+            .get(Status::GRPC_STATUS)
+            .is_some_and(|code| code == "12")
+        {
+            response = unimplemented(uri.path()).into_http();
+        }
         let mut response = response.map(|body| ReplyBody {
             body,
             first: None,
@@ -65,7 +84,7 @@ pub(super) fn answer(
         });
         let reply = response.body_mut();
         // Count the reply now. The HTTP server may not ask for it while the client does not read.
-        if method != Method::Timestamps && !reply.is_end_stream() {
+        if !method.is_stream() && !reply.is_end_stream() {
             reply.first =
                 std::future::poll_fn(|context| Pin::new(&mut *reply).poll_frame(context)).await;
         }
@@ -73,14 +92,76 @@ pub(super) fn answer(
     })
 }
 
+/// Returns the error for a method that this node does not have.
+pub(crate) fn unimplemented(method: &str) -> Status {
+    Status::unimplemented(format!(
+        "kvs-node does not support {method}: docs/tikv.md lists the supported requests"
+    ))
+}
+
+/// Executes the requests of a `BatchCommands` stream as if the client had sent each of them separately, with the same limits.
+#[derive(Clone)]
+pub(crate) struct Dispatcher {
+    routes: axum::Router,
+    connection: Arc<Connection>,
+    max_bytes: usize,
+}
+
+impl Dispatcher {
+    /// Calls the gRPC method `path` with an encoded message, and returns the encoded reply. The message is counted at once, and the reply
+    /// until it is dropped.
+    pub(crate) fn call(
+        &self,
+        path: &'static str,
+        message: &[u8],
+    ) -> impl Future<Output = Result<Bytes, Status>> + use<> {
+        let waiting = Reservation::new(&self.connection);
+        let response = waiting
+            .raise(message.len(), self.max_bytes / 4 * 3)
+            .and_then(|()| {
+                let body = [&[0][..], &(message.len() as u32).to_be_bytes(), message].concat();
+                let mut request = Request::new(Body::from(body));
+                *request.uri_mut() = Uri::from_static(path);
+                answer(
+                    self.routes.clone(),
+                    request,
+                    &self.connection,
+                    self.max_bytes,
+                )
+            });
+        let connection = Arc::clone(&self.connection);
+        async move {
+            let response = connection.while_open(response?).await;
+            drop(waiting);
+            let response = response.ok_or_else(|| Status::cancelled("the connection is closed"))?;
+            if let Some(status) = Status::from_header_map(response.headers()) {
+                return Err(status);
+            }
+            let reply = axum::body::to_bytes(response.into_body(), usize::MAX).await;
+            let reply = reply.ok().filter(|reply| reply.len() >= PREFIX_BYTES);
+            let reply = reply
+                .ok_or_else(|| Status::resource_exhausted("there is no memory for the reply"))?;
+            Ok(reply.slice(PREFIX_BYTES..))
+        }
+    }
+}
+
 /// The gRPC methods that need special treatment.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Method {
-    /// The client may wait for the headers of the reply before it sends the first message.
     Timestamps,
+    Regions,
+    Batch,
     PutPairs,
     Prewrite,
     Other,
+}
+
+impl Method {
+    /// Returns true if the client may wait for the headers of the reply before it sends the first message.
+    fn is_stream(self) -> bool {
+        matches!(self, Self::Timestamps | Self::Regions | Self::Batch)
+    }
 }
 
 /// The body of a request. It passes on only complete messages, after it has reserved the memory to decode them. A stream of messages keeps
@@ -134,10 +215,14 @@ impl HttpBody for RequestBody {
 /// after decoding.
 fn decoded_bytes(message: &[u8], method: Method) -> usize {
     let of_field = |(number, content): (usize, &[u8])| match (number, method) {
-        // Field 1 of a request is its context, which contains lists of numbers. Fields 6, 7 and 100 are lists of numbers themselves.
-        (1, _) | (6, Method::PutPairs) | (7 | 100, Method::Prewrite) => {
-            content.len().max(1) * size_of::<u64>()
-        }
+        // The requests in a batch are decoded and counted later, one by one.
+        (1, Method::Batch) => ITEM_BYTES,
+        // Field 1 of a request is its context, which contains lists of numbers. The other fields are lists of numbers themselves.
+        (1, _)
+        | (2, Method::Batch)
+        | (3, Method::Regions)
+        | (6, Method::PutPairs)
+        | (7 | 100, Method::Prewrite) => content.len().max(1) * size_of::<u64>(),
         // Field 1 of a pair is an error, which contains further lists. Regular clients omit it.
         (2, Method::PutPairs) => {
             let errors = fields(content).filter(|&(number, _)| number == 1);
@@ -150,7 +235,7 @@ fn decoded_bytes(message: &[u8], method: Method) -> usize {
 }
 
 /// Returns the number and the content of each field of a protobuf message, up to the first invalid field. Varints have no content.
-fn fields(mut message: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
+pub(crate) fn fields(mut message: &[u8]) -> impl Iterator<Item = (usize, &[u8])> {
     std::iter::from_fn(move || {
         message.first()?;
         let mut varint = || prost::decode_length_delimiter(&mut message).ok();

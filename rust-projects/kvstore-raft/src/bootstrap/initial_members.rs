@@ -19,7 +19,6 @@ use tonic::{Code, Status};
 
 use super::BootstrapError;
 use crate::base::authentication::{Authenticator, ProofError};
-use crate::base::config::Api;
 use crate::base::handshake::{LogRateLimiter, likely_tls_error};
 use crate::base::peer_protocol::{number, read_number};
 use crate::data_dir::identity::Identity;
@@ -38,7 +37,6 @@ pub(crate) struct Bootstrap {
     pub(crate) peers: BTreeMap<NodeId, String>,
     /// The certificates and the token.
     pub(crate) authenticator: Authenticator,
-    pub(crate) api: Api,
 }
 
 impl Bootstrap {
@@ -49,7 +47,7 @@ impl Bootstrap {
     }
 
     fn introduction(&self, to: NodeId) -> pb::Founder {
-        introduction(&self.identity, to, self.founders(), self.api)
+        introduction(&self.identity, to, self.founders())
     }
 
     /// Exchanges random numbers with all other initial members. Returns this node's identity, which now contains the cluster's id.
@@ -129,12 +127,7 @@ impl Bootstrap {
 /// The version of a new cluster. All initial members must have the same one.
 const VERSION: u8 = replica::version_byte(commands::Version::LATEST);
 
-fn introduction(
-    identity: &Identity,
-    to: NodeId,
-    founders: BTreeSet<NodeId>,
-    api: Api,
-) -> pb::Founder {
+fn introduction(identity: &Identity, to: NodeId, founders: BTreeSet<NodeId>) -> pb::Founder {
     pb::Founder {
         name: identity.name.clone(),
         from: identity.node,
@@ -142,7 +135,6 @@ fn introduction(
         founders: founders.into_iter().collect(),
         format: VERSION.into(),
         incarnation: number(identity.incarnation),
-        api_version: api.name().to_owned(),
     }
 }
 
@@ -157,15 +149,14 @@ fn is_final(status: &Status) -> bool {
     )
 }
 
-/// Answers the request of another node that wants to create a cluster together with this node. `api` is the API version that this node was
-/// started with, and `founders` are the initial members that this node expects.
+/// Answers the request of another node that wants to create a cluster together with this node. `founders` are the initial members that
+/// this node expects.
 ///
 /// # Errors
 /// The reason why this node does not accept the other node as an initial member.
 pub(crate) fn answer(
     own: &Identity,
     founders: &BTreeSet<NodeId>,
-    api: Api,
     asked: &pb::Founder,
 ) -> Result<pb::Founder, Status> {
     let from = asked.from;
@@ -200,19 +191,13 @@ pub(crate) fn answer(
                 own.node
             )));
         }
-    } else if asked.api_version != api.name() {
-        return Err(Status::failed_precondition(format!(
-            "node {} has --api-version {}: start all initial members with the same value",
-            own.node,
-            api.name()
-        )));
     } else if !asked.founders.iter().eq(founders) {
         return Err(Status::failed_precondition(format!(
             "node {} expects the initial members {founders:?}, but node {from} expects {:?}: on every initial member, --id and --peer together must name the same nodes",
             own.node, asked.founders
         )));
     }
-    let mut answer = introduction(own, from, founders.clone(), api);
+    let mut answer = introduction(own, from, founders.clone());
     answer.founders.clear();
     Ok(answer)
 }
@@ -227,13 +212,12 @@ mod tests {
             identity: Identity::new("c", node).unwrap(),
             peers: others.map(|peer| (peer, String::new())).collect(),
             authenticator: Authenticator::default(),
-            api: Api::V2,
         }
     }
 
     fn ask(of: &Bootstrap, by: &Bootstrap) -> Result<pb::Founder, Code> {
         let asked = by.introduction(of.identity.node);
-        let answered = answer(&of.identity, &of.founders(), of.api, &asked);
+        let answered = answer(&of.identity, &of.founders(), &asked);
         answered.map_err(|status| status.code())
     }
 
@@ -267,17 +251,12 @@ mod tests {
         let mut fewer = founding(2);
         fewer.peers.remove(&3);
         assert_eq!(ask(&one, &fewer), Err(Code::FailedPrecondition));
-        let raw = Bootstrap {
-            api: Api::V1Raw,
-            ..founding(1)
-        };
-        assert_eq!(ask(&raw, &founding(2)), Err(Code::FailedPrecondition));
         let mut asked = founding(2).introduction(1);
         asked.format += 1;
-        let answered = answer(&one.identity, &one.founders(), one.api, &asked);
+        let answered = answer(&one.identity, &one.founders(), &asked);
         assert_eq!(answered.unwrap_err().code(), Code::FailedPrecondition);
         let asked = founding(2).introduction(3);
-        let answered = answer(&one.identity, &one.founders(), one.api, &asked);
+        let answered = answer(&one.identity, &one.founders(), &asked);
         assert_eq!(answered.unwrap_err().code(), Code::InvalidArgument);
     }
 }

@@ -85,7 +85,6 @@ pub(crate) async fn bootstrap_or_join(
                 identity,
                 peers: config.peers(),
                 authenticator: authenticator.clone(),
-                api: config.api,
             };
             let mut identity = founding.found().await?;
             identity.places = config.peers();

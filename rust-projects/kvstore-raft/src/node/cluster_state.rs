@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::signer::Signer;
 use crate::base::authentication::Authenticator;
-use crate::base::config::{Api, CommonSettings};
+use crate::base::config::{CommonSettings, Splits};
 use crate::base::token::Token;
 use crate::data_dir::identity::Identity;
 
@@ -32,8 +32,7 @@ pub(crate) struct ClusterState {
     pub(crate) standing: Leadership,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
-    /// TiKV API version that a new cluster gets if this node is its first leader.
-    pub(crate) api: Api,
+    pub(crate) splits: Splits,
     /// True if a node of another cluster has proved the token and sent a message to this node's id, while this cluster had no other member.
     pub(crate) is_expected_elsewhere: bool,
 }
@@ -90,6 +89,11 @@ impl TikvClock {
 pub(crate) struct Shared(Arc<watch::Sender<ClusterState>>);
 
 impl Shared {
+    #[cfg(test)]
+    pub(crate) fn set_splits(&self, splits: Splits) {
+        self.0.send_modify(|view| view.splits = splits);
+    }
+
     pub(crate) fn new(view: ClusterState) -> Self {
         Self(Arc::new(watch::Sender::new(view)))
     }

@@ -462,8 +462,7 @@ fn stopped() -> Status {
 impl Peer for Service {
     async fn found(&self, request: Request<pb::Founder>) -> Result<Response<pb::Founder>, Status> {
         let view = self.shared.look();
-        founding::answer(&view.identity, &view.founders, view.api, request.get_ref())
-            .map(Response::new)
+        founding::answer(&view.identity, &view.founders, request.get_ref()).map(Response::new)
     }
 
     async fn keep_alive(&self, request: Request<pb::Alive>) -> Result<Response<pb::End>, Status> {

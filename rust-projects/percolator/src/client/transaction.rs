@@ -95,6 +95,7 @@ impl<'a, S: Store> Transaction<'a, S> {
                 primary: primary.clone(),
                 start_ts: self.at.ts,
                 for_update_ts,
+                accepts_up_to: Timestamp::ZERO,
                 ttl_ms: client.config.lock_ttl_ms,
                 min_commit_ts: self.at.ts.next(),
             });

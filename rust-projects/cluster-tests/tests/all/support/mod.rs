@@ -16,20 +16,20 @@ use tikv_client::{Config, RawClient, TransactionClient};
 pub(crate) struct Cluster {
     pub(crate) place: Place,
     nodes: Vec<Option<Process>>,
-    /// The TiKV API version with which nodes are started.
-    api: &'static str,
+    /// Additional arguments for each node.
+    arguments: Vec<String>,
 }
 
 impl Cluster {
-    /// Starts a cluster with this number of nodes, and with TiKV API version 2.
+    /// Starts a cluster with this number of nodes.
     pub(crate) fn start(nodes: usize) -> Self {
-        Self::start_with_api(nodes, "2")
+        Self::start_with(nodes, Vec::new())
     }
 
-    /// Starts a cluster with this number of nodes, and with the TiKV API version `api`.
-    pub(crate) fn start_with_api(nodes: usize, api: &'static str) -> Self {
+    /// Starts a cluster with this number of nodes, and with additional arguments for each node.
+    pub(crate) fn start_with(nodes: usize, arguments: Vec<String>) -> Self {
         let mut cluster = Self {
-            api,
+            arguments,
             ..Self::place(nodes)
         };
         (1..=nodes).for_each(|id| cluster.run(id));
@@ -41,20 +41,20 @@ impl Cluster {
         Self {
             place: Place::new(env!("CARGO_BIN_EXE_test-node"), nodes, nodes),
             nodes: (0..nodes).map(|_| None).collect(),
-            api: "2",
+            arguments: Vec::new(),
         }
     }
 
     /// Starts or restarts a node.
     pub(crate) fn run(&mut self, id: usize) {
-        let api = format!("--api-version={}", self.api);
-        let node = self.place.found_with(id, &[api, "--segment-mib=16".into()]);
+        let arguments = [&self.arguments[..], &["--segment-mib=16".into()]].concat();
+        let node = self.place.found_with(id, &arguments);
         self.nodes[id - 1] = Some(node);
     }
 
-    /// Sets the TiKV API version for the next start of a node.
-    pub(crate) fn set_api(&mut self, api: &'static str) {
-        self.api = api;
+    /// Returns the process id of a running node.
+    pub(crate) fn pid(&self, id: usize) -> u32 {
+        self.nodes[id - 1].as_ref().expect("the node runs").id()
     }
 
     /// Kills a node with SIGKILL, and waits until it has ended.

@@ -17,7 +17,6 @@
 //! ```
 
 use std::collections::BTreeMap;
-use std::fmt::Write;
 
 use bytes::{Bytes, BytesMut};
 use commands::clock::StoreTime;
@@ -26,7 +25,8 @@ use commands::{
     keyspace,
 };
 use storage::{Batch, Engine, Limits, MemoryEngine};
-use wire::{Protocol, Reply, RequestParser};
+pub(crate) use test_support::show_reply as show;
+use wire::{Reply, RequestParser};
 
 use crate::support::stored;
 
@@ -218,40 +218,4 @@ fn parse(request: &str) -> Vec<Bytes> {
     line.extend_from_slice(b"\r\n");
     let mut parser = RequestParser::new(wire::Limits::default());
     parser.parse(&mut line).unwrap().unwrap().args
-}
-
-/// Formats a reply as it is sent in `protocol`, one line per item.
-pub(crate) fn show(reply: &Reply, protocol: Protocol) -> String {
-    let mut wire = Vec::new();
-    reply.encode(protocol, &mut wire);
-    let (mut rest, mut text) = (&wire[..], String::new());
-    while !rest.is_empty() {
-        show_item(&mut rest, 1, &mut text);
-    }
-    text
-}
-
-fn show_item(wire: &mut &[u8], depth: usize, text: &mut String) {
-    let end = wire.windows(2).position(|pair| pair == b"\r\n").unwrap();
-    let (line, rest) = (&wire[..end], &wire[end + 2..]);
-    *wire = rest;
-    let header = std::str::from_utf8(line).unwrap();
-    let number = || header[1..].parse::<i64>().unwrap();
-    text.extend(std::iter::repeat_n("  ", depth));
-    if matches!(line[0], b'$' | b'=') && number() >= 0 {
-        let (body, rest) = wire.split_at(number() as usize);
-        *wire = &rest[2..];
-        let kind = if line[0] == b'=' { "=" } else { "" };
-        writeln!(text, "{kind}\"{}\"", body.escape_ascii()).unwrap();
-        return;
-    }
-    writeln!(text, "{header}").unwrap();
-    let items = match line[0] {
-        b'*' | b'~' | b'>' => number(),
-        b'%' => number() * 2,
-        _ => 0,
-    };
-    for _ in 0..items {
-        show_item(wire, depth + 1, text);
-    }
 }

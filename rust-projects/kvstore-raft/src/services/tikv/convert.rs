@@ -50,7 +50,7 @@ reply! {
         self.error.iter()
     };
     GetResponse CommitResponse BatchRollbackResponse TxnHeartBeatResponse CheckTxnStatusResponse
-    CheckSecondaryLocksResponse ScanLockResponse ResolveLockResponse
+    CheckSecondaryLocksResponse ScanLockResponse ResolveLockResponse CleanupResponse GcResponse
 }
 
 reply! {
@@ -90,7 +90,7 @@ reply! {
         std::iter::empty()
     };
     RawGetResponse RawPutResponse RawBatchPutResponse RawDeleteResponse RawBatchDeleteResponse RawDeleteRangeResponse RawGetKeyTtlResponse
-    RawCasResponse DeleteRangeResponse UnsafeDestroyRangeResponse
+    RawCasResponse RawChecksumResponse DeleteRangeResponse UnsafeDestroyRangeResponse
 }
 
 reply! {
@@ -140,6 +140,8 @@ pub(super) fn read_at(version: u64, context: Option<&pb::Context>) -> ReadAt {
         ts: Timestamp(version),
         bypass: context.map_or_else(Default::default, |context| set(&context.resolved_locks)),
         access: context.map_or_else(Default::default, |context| set(&context.committed_locks)),
+        must_be_latest: context
+            .is_some_and(|context| context.isolation_level() == pb::IsolationLevel::RcCheckTs),
     }
 }
 

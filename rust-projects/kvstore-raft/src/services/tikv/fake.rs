@@ -11,6 +11,7 @@ use replica::{Answer, Epoch, Lead, Region};
 use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
+use crate::base::config::Splits;
 use crate::node::cluster_state::{ClusterState, Leadership, Shared};
 use crate::node::request_queue::{Limit, NodeHandle, NodeRequest, RequestReceiver};
 
@@ -133,8 +134,12 @@ impl World {
         self.store.timestamps(&[1]).await.unwrap()[0].last()
     }
 
-    /// Replaces the region that the store serves.
+    /// Sets the epoch, and shows the keys of `region` as region 2.
     pub(super) fn set_region(&self, region: Region) {
+        self.store.shared().set_splits(Splits {
+            keys: vec![region.start.clone(), region.end.clone()],
+            interval_ms: None,
+        });
         let standing = Leadership {
             region: Arc::new(region),
             ..self.store.standing()

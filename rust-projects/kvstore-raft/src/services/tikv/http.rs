@@ -6,43 +6,34 @@ use axum::extract::State;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use axum::routing::get;
+use serde_json::json;
 
-use super::route;
+use super::regions;
 use super::store::Store;
 
 /// Returns the route of the page with the list of regions.
 pub(super) fn pages(store: Arc<Store>) -> axum::Router {
     axum::Router::new()
-        .route("/pd/api/v1/regions", get(regions))
+        .route("/pd/api/v1/regions", get(list_regions))
         .with_state(store)
 }
 
-async fn regions(State(store): State<Arc<Store>>) -> Response {
-    let (region, leader) = {
-        let view = store.shared().look();
-        (route::region(&view), view.standing.leader)
+async fn list_regions(State(store): State<Arc<Store>>) -> Response {
+    let view = store.shared().look();
+    let peer = |node| json!({"id": node, "store_id": node});
+    let describe = |region: regions::Region| {
+        json!({
+            "id": region.id,
+            "start_key": hex(&region.start),
+            "end_key": hex(&region.end),
+            "epoch": {"conf_ver": region.epoch.conf_ver, "version": region.epoch.version},
+            "peers": view.registry.members().map(|(node, _)| peer(node)).collect::<Vec<_>>(),
+            "leader": view.standing.leader.map(peer),
+        })
     };
-    let peers: Vec<_> = region
-        .peers
-        .iter()
-        .map(|peer| format!("{{\"id\":{},\"store_id\":{}}}", peer.id, peer.store_id))
-        .collect();
-    let epoch = region.region_epoch.unwrap_or_default();
-    let leader = leader.map_or_else(
-        || "null".to_owned(),
-        |leader| format!("{{\"id\":{leader},\"store_id\":{leader}}}"),
-    );
-    let page = format!(
-        "{{\"count\":1,\"regions\":[{{\"id\":{},\"start_key\":\"{}\",\"end_key\":\"{}\",\
-         \"epoch\":{{\"conf_ver\":{},\"version\":{}}},\"peers\":[{}],\"leader\":{leader}}}]}}\n",
-        region.id,
-        hex(&region.start_key),
-        hex(&region.end_key),
-        epoch.conf_ver,
-        epoch.version,
-        peers.join(","),
-    );
-    ([(CONTENT_TYPE, "application/json")], page).into_response()
+    let regions: Vec<_> = regions::all(&view).map(describe).collect();
+    let page = json!({"count": regions.len(), "regions": regions});
+    ([(CONTENT_TYPE, "application/json")], format!("{page}\n")).into_response()
 }
 
 /// Returns a key in upper-case hexadecimal, as TiKV's placement driver shows it.

@@ -1,14 +1,15 @@
 //! The TiKV service: passes each request to its module, and turns the result into a reply.
 
 use proto::tikv::kvrpcpb as pb;
+use proto::tikv::tikvpb::BatchCommandsRequest;
 use proto::tikv::tikvpb::tikv_server::Tikv;
 use std::sync::Arc;
-use tonic::{Request, Response, Status};
+use tonic::{Request, Response, Status, Streaming};
 
-use super::MAX_CLIENT_MESSAGE_BYTES;
 use super::convert::Reply;
 use super::refusal::tell;
 use super::store::{Failure, Store};
+use super::{MAX_CLIENT_MESSAGE_BYTES, batch};
 use crate::base::metrics::Outcome;
 
 type Done<T> = Result<Response<T>, Status>;
@@ -25,14 +26,14 @@ impl KvService {
     }
 
     /// Turns the result of a request into a reply or a gRPC status. Also returns the outcome for the metrics.
-    fn reply<T: Reply>(&self, done: Result<T, Failure>) -> (Outcome, Done<T>) {
+    fn reply<T: Reply>(&self, region_id: u64, done: Result<T, Failure>) -> (Outcome, Done<T>) {
         let mut reply = T::default();
         let told = match done {
             Ok(done) => {
                 reply = done;
                 Ok(Outcome::Answered)
             }
-            Err(failure) => tell(failure, &self.store.shared().look(), &mut reply),
+            Err(failure) => tell(failure, &self.store.shared().look(), region_id, &mut reply),
         };
         let mut outcome = match told {
             Ok(outcome) => outcome,
@@ -77,13 +78,18 @@ macro_rules! methods {
 
         #[tonic::async_trait]
         impl Tikv for KvService {
+            type BatchCommandsStream = batch::Responses;
+
+            async fn batch_commands(&self, request: Request<Streaming<BatchCommandsRequest>>) -> Done<batch::Responses> {
+                batch::serve(request).map(Response::new)
+            }
+
             $(async fn $method(&self, request: Request<$request>) -> Done<$response> {
                 let mut begun = self.store.metrics().tikv()[Method::$method as usize].1.begin();
-                // If this fails, the request itself fails below, and its error says that this node does not lead.
-                let _ = self.store.api.learn(&self.store).await;
+                let region_id = request.get_ref().context.as_ref().map_or(0, |context| context.region_id);
                 let done = super::$module::$carry_out(&self.store, request.into_inner()).await;
                 let reply;
-                (begun.outcome, reply) = self.reply(done);
+                (begun.outcome, reply) = self.reply(region_id, done);
                 reply
             })*
         }
@@ -104,6 +110,8 @@ methods! {
     kv_check_secondary_locks: pb::CheckSecondaryLocksRequest => pb::CheckSecondaryLocksResponse = resolving::check_secondaries;
     kv_scan_lock: pb::ScanLockRequest => pb::ScanLockResponse = resolving::scan_locks;
     kv_resolve_lock: pb::ResolveLockRequest => pb::ResolveLockResponse = resolving::resolve;
+    kv_cleanup: pb::CleanupRequest => pb::CleanupResponse = resolving::cleanup;
+    kv_gc: pb::GcRequest => pb::GcResponse = resolving::collect_garbage;
     kv_delete_range: pb::DeleteRangeRequest => pb::DeleteRangeResponse = resolving::delete_range;
     unsafe_destroy_range: pb::UnsafeDestroyRangeRequest => pb::UnsafeDestroyRangeResponse = resolving::destroy_range;
     raw_get: pb::RawGetRequest => pb::RawGetResponse = raw::get;
@@ -116,6 +124,7 @@ methods! {
     raw_batch_scan: pb::RawBatchScanRequest => pb::RawBatchScanResponse = raw::batch_scan;
     raw_delete_range: pb::RawDeleteRangeRequest => pb::RawDeleteRangeResponse = raw::delete_range;
     raw_get_key_ttl: pb::RawGetKeyTtlRequest => pb::RawGetKeyTtlResponse = raw::ttl;
+    raw_checksum: pb::RawChecksumRequest => pb::RawChecksumResponse = raw::checksum;
     raw_compare_and_swap: pb::RawCasRequest => pb::RawCasResponse = raw::compare_and_swap;
 }
 

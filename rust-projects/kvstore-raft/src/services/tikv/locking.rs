@@ -9,7 +9,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use percolator::{Acquire, LockInfo, Refusal, Ticket, Timestamp};
+use percolator::{Acquire, ConflictReason, LockInfo, Refusal, Ticket, Timestamp};
 use replica::Epoch;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
@@ -47,17 +47,23 @@ impl Store {
     /// Acquires pessimistic locks, and returns the values of their keys. If other transactions hold the locks, waits until `deadline`, or
     /// until the client cancels the request.
     ///
+    /// With `takes_newest`, the client continues with the returned values. A commit after the client's timestamp is then not a conflict.
+    ///
     /// # Errors
     /// [`Failure`].
     pub(super) async fn acquire(
         self: &Arc<Self>,
-        request: Acquire,
+        mut request: Acquire,
+        takes_newest: bool,
         epoch: Epoch,
         deadline: Instant,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
         let mut place = None;
         loop {
-            match self.attempt(&request, epoch, deadline, place).await? {
+            match self
+                .attempt(&mut request, takes_newest, epoch, deadline, place)
+                .await?
+            {
                 Attempt::Locked(values) => return Ok(values),
                 Attempt::Wait(mut waiting) => {
                     // If this node loses leadership in the meantime, the next attempt fails, at the latest after the deadline.
@@ -70,12 +76,30 @@ impl Store {
 
     async fn attempt(
         self: &Arc<Self>,
-        request: &Acquire,
+        request: &mut Acquire,
+        takes_newest: bool,
         epoch: Epoch,
         deadline: Instant,
         mut place: Option<Permit>,
     ) -> Result<Attempt, Failure> {
-        let (held, term, decided) = self.decide(request.clone(), epoch, Reads::Limited).await?;
+        let (held, term, decided) = loop {
+            let (held, term, decided) = self.decide(request.clone(), epoch, Reads::Limited).await?;
+            match decided {
+                Err(Failure::Refused(Refusal::WriteConflict {
+                    reason: ConflictReason::Pessimistic,
+                    conflict_commit_ts,
+                    ..
+                })) if takes_newest && Instant::now() < deadline => {
+                    // The client must commit above the version that it will read, whether the oracle or this node chooses its timestamp.
+                    if !self.oracle.has_given(term, conflict_commit_ts) {
+                        self.timestamps(&[1]).await?;
+                    }
+                    self.state().in_flight.saw(conflict_commit_ts);
+                    request.accepts_up_to = conflict_commit_ts;
+                }
+                decided => break (held, term, decided),
+            }
+        };
         let locks = match decided {
             Err(Failure::Refused(Refusal::Locked(locks))) if Instant::now() < deadline => locks,
             decided => {

@@ -3,11 +3,11 @@
 //! # What it is
 //!
 //! Entry points: [`kv`] implements the TiKV service with [`transactional`], [`resolving`] and [`raw`], [`placement`] implements the
-//! placement driver, and [`http`] serves its list of regions. Before a request is executed, [`route`] checks that the request is for this
-//! node, its region and its key space.
+//! placement driver, and [`http`] serves its list of regions. [`batch`] and [`go_client`] add what TiKV's Go client needs.
+//! Before a request is executed, [`route`] checks that the request is for this node and for one of the [`regions`].
 //!
 //! Execution: [`store`] carries requests out, [`locking`] waits for the locks of other transactions, and [`work`] keeps long reads from
-//! blocking other tasks. [`oracle`] issues timestamps, [`upkeep`] removes old data, and [`api`] is the API version of the cluster.
+//! blocking other tasks. [`oracle`] issues timestamps, and [`upkeep`] removes old data.
 //! [`values`] defines how raw values are stored; [`convert`] and [`refusal`] convert between messages and values of `percolator`.
 //!
 //! # What it guarantees
@@ -17,7 +17,7 @@
 //!
 //! # Limits
 //!
-//! There is one region, stored by one Raft group. There is one key space, `DEFAULT`; others cannot be created. Requests to the coprocessor,
+//! One Raft group stores all regions. There is one key space, `DEFAULT`; others cannot be created. Requests to the coprocessor,
 //! and requests for change streams, imports and backups, fail with UNIMPLEMENTED.
 //!
 //! # How it works
@@ -28,11 +28,12 @@
 //!          --> placement --> oracle: window in the log, timestamps below it
 //! ```
 
-mod api;
+mod batch;
 mod convert;
 #[cfg(test)]
 mod fake;
 mod forward;
+mod go_client;
 mod http;
 mod kv;
 mod locking;
@@ -41,6 +42,7 @@ mod placement;
 mod points;
 mod raw;
 mod refusal;
+mod regions;
 mod resolving;
 mod route;
 mod store;
@@ -52,6 +54,9 @@ mod work;
 
 use std::sync::Arc;
 
+use proto::tikv::etcdserverpb::cluster_server::ClusterServer;
+use proto::tikv::etcdserverpb::kv_server::KvServer;
+use proto::tikv::health::health_server::HealthServer;
 use proto::tikv::keyspacepb::keyspace_server::KeyspaceServer;
 use proto::tikv::pdpb::pd_server::PdServer;
 use proto::tikv::tikvpb::tikv_server::TikvServer;
@@ -87,13 +92,15 @@ pub(crate) fn add_services(
     let kv = TikvServer::new(KvService::new(Arc::clone(&store)))
         .max_decoding_message_size(MAX_REQUEST_BYTES)
         .max_encoding_message_size(MAX_REQUEST_BYTES);
-    runtime.spawn(upkeep::learn_api(Arc::clone(&store)));
     runtime.spawn(upkeep::renew_windows(Arc::clone(&store)));
     runtime.spawn(upkeep::run_gc(Arc::clone(&store)));
     runtime.spawn(upkeep::run_expiry(Arc::clone(&store)));
     let routes = routes
         .add_service(kv)
         .add_service(PdServer::new(placement.clone()))
+        .add_service(ClusterServer::new(placement.clone()))
+        .add_service(KvServer::new(placement.clone()))
+        .add_service(HealthServer::new(placement.clone()))
         .add_service(KeyspaceServer::new(placement));
     Routes::from(routes.into_axum_router().merge(http::pages(store)))
 }

@@ -1,4 +1,4 @@
-//! The placement driver: members, leader, region, timestamps, safe points and the key space.
+//! The placement driver: members, leader, regions, timestamps, safe points and the key space.
 //!
 //! Every node answers from the state that is replicated to it. Only the leader issues timestamps. Other nodes forward changes to it.
 
@@ -16,12 +16,14 @@ use raft::NodeId;
 use replica::Member;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+use tokio_stream::StreamExt;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::codegen::BoxStream;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 
 use super::forward::{self, LeaderLocation};
-use super::route::{self, REGION_ID, peer};
+use super::regions::{self, Region, peer};
 use super::store::{Failure, PATIENCE, Store};
 use crate::node::cluster_state::ClusterState;
 
@@ -68,30 +70,86 @@ impl PlacementService {
     /// Returns the leader. If there is none, waits for an election.
     async fn leader(&self) -> Result<NodeId, Status> {
         let leader = forward::leader(self.store.shared(), Instant::now() + PATIENCE).await;
-        if leader == Some(self.store.node()) {
-            // Learning the version may change the region, so do it before clients see the region. If it fails, go on: clients handle an
-            // error here badly, see docs/tikv-client-quirks.md.
-            let _ = self.store.api.learn(&self.store).await;
-        }
         leader.ok_or_else(|| Status::unavailable("no leader was found in time; try again later"))
     }
 
-    async fn region(&self) -> Result<pb::GetRegionResponse, Status> {
+    /// Returns all regions in the order of their keys, and a function that describes a region and its leader.
+    async fn regions(&self) -> Result<(Vec<Region>, impl Fn(&Region) -> pb::Region), Status> {
         let leader = self.leader().await?;
-        let region = route::region(&self.store.shared().look());
-        Ok(pb::GetRegionResponse {
-            header: Some(self.header()),
-            region: Some(region),
+        let all = regions::all(&self.store.shared().look()).collect();
+        Ok((all, move |region: &Region| pb::Region {
+            region: Some(region.message(&self.store.shared().look())),
             leader: Some(peer(leader)),
-            ..pb::GetRegionResponse::default()
-        })
+            pending_peers: Vec::new(),
+        }))
     }
 
-    fn no_region(&self, what: String) -> pb::GetRegionResponse {
-        pb::GetRegionResponse {
-            header: Some(self.header_with(ErrorType::RegionNotFound, what)),
-            ..pb::GetRegionResponse::default()
-        }
+    /// Returns the region that `choose` finds among all regions. `wanted` describes it for the error message.
+    async fn region(
+        &self,
+        wanted: String,
+        choose: impl FnOnce(&[Region]) -> Option<&Region>,
+    ) -> Done<pb::GetRegionResponse> {
+        let (all, describe) = self.regions().await?;
+        let found = choose(&all).map(describe).unwrap_or_default();
+        let header = match found.region {
+            Some(_) => self.header(),
+            None => self.header_with(
+                ErrorType::RegionNotFound,
+                format!("there is no region {wanted}"),
+            ),
+        };
+        Ok(Response::new(pb::GetRegionResponse {
+            header: Some(header),
+            region: found.region,
+            leader: found.leader,
+            pending_peers: Vec::new(),
+        }))
+    }
+
+    /// Returns the first `limit` regions that overlap one of `ranges`. A `limit` of 0 means all of them.
+    async fn regions_in(
+        &self,
+        ranges: &[pb::KeyRange],
+        limit: i32,
+    ) -> Result<Vec<pb::Region>, Status> {
+        let (all, describe) = self.regions().await?;
+        let overlaps = |region: &&Region| {
+            ranges
+                .iter()
+                .any(|range| region.overlaps(&range.start_key, &range.end_key))
+        };
+        let limit = usize::try_from(limit).ok().filter(|&limit| limit > 0);
+        let found = all
+            .iter()
+            .filter(overlaps)
+            .take(limit.unwrap_or(usize::MAX));
+        Ok(found.map(describe).collect())
+    }
+
+    /// Answers one message of a `QueryRegion` stream.
+    async fn query(
+        self,
+        request: Result<pb::QueryRegionRequest, Status>,
+    ) -> Result<pb::QueryRegionResponse, Status> {
+        let request = request?;
+        let (all, describe) = self.regions().await?;
+        let id = |region: Option<&Region>| region.map_or(0, |region| region.id);
+        let (keys, previous) = (request.keys.iter(), request.prev_keys.iter());
+        let key_id_map: Vec<_> = keys.map(|key| id(regions::with_key(&all, key))).collect();
+        let prev_key_id_map: Vec<_> = previous
+            .map(|key| id(regions::before_key(&all, key)))
+            .collect();
+        let wanted = [&request.ids, &key_id_map, &prev_key_id_map];
+        let wanted = all
+            .iter()
+            .filter(|region| wanted.iter().any(|ids| ids.contains(&region.id)));
+        Ok(pb::QueryRegionResponse {
+            header: Some(self.header()),
+            regions_by_id: wanted.map(|region| (region.id, describe(region))).collect(),
+            key_id_map,
+            prev_key_id_map,
+        })
     }
 
     /// Returns the connection to the leader, or `None` if this node leads. Marks the request as forwarded, so that it is not forwarded
@@ -111,13 +169,13 @@ impl PlacementService {
 }
 
 /// Returns the cluster's id as TiKV clients expect it: the lower 63 bits of the id that the nodes use.
-fn cluster_id(view: &ClusterState) -> u64 {
+pub(super) fn cluster_id(view: &ClusterState) -> u64 {
     let drawn = view.identity.cluster.unwrap_or_default();
     // Some clients read the id as a signed number, so it has only 63 bits. It is never 0, because 0 means that there is no id.
     (drawn as u64 & i64::MAX as u64).max(1)
 }
 
-fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::Member {
+pub(super) fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::Member {
     let url = view.authenticator.credentials.url(&known.peer_addr);
     pb::Member {
         name: format!("node-{node}"),
@@ -143,6 +201,7 @@ fn store_of(node: NodeId, known: &Member) -> metapb::Store {
 #[tonic::async_trait]
 impl Pd for PlacementService {
     type TsoStream = ReceiverStream<Result<pb::TsoResponse, Status>>;
+    type QueryRegionStream = BoxStream<pb::QueryRegionResponse>;
 
     async fn get_members(&self, _: Request<pb::GetMembersRequest>) -> Done<pb::GetMembersResponse> {
         let leader = self.leader().await?;
@@ -177,29 +236,20 @@ impl Pd for PlacementService {
         &self,
         request: Request<pb::GetRegionRequest>,
     ) -> Done<pb::GetRegionResponse> {
-        self.leader().await?;
         let key = request.into_inner().region_key;
-        let holds = self.store.standing().region.contains(&key);
-        Ok(Response::new(match holds {
-            true => self.region().await?,
-            false => self.no_region(format!("no region holds key {key:?}")),
-        }))
+        self.region("with this key".into(), |all| regions::with_key(all, &key))
+            .await
     }
 
     async fn get_prev_region(
         &self,
         request: Request<pb::GetRegionRequest>,
     ) -> Done<pb::GetRegionResponse> {
-        self.leader().await?;
         let key = request.into_inner().region_key;
-        let region = self.store.standing().region;
-        let is_before = !region.end.is_empty() && region.end <= key;
-        Ok(Response::new(match is_before {
-            true => self.region().await?,
-            false => self.no_region(format!(
-                "there is no region before the region that holds key {key:?}"
-            )),
-        }))
+        self.region("before this key's region".into(), |all| {
+            regions::before_key(all, &key)
+        })
+        .await
     }
 
     async fn get_region_by_id(
@@ -207,36 +257,66 @@ impl Pd for PlacementService {
         request: Request<pb::GetRegionByIdRequest>,
     ) -> Done<pb::GetRegionResponse> {
         let id = request.into_inner().region_id;
-        Ok(Response::new(match id {
-            REGION_ID => self.region().await?,
-            _ => self.no_region(format!("there is no region {id}")),
-        }))
+        self.region(id.to_string(), |all| {
+            all.iter().find(|region| region.id == id)
+        })
+        .await
     }
 
     async fn scan_regions(
         &self,
         request: Request<pb::ScanRegionsRequest>,
     ) -> Done<pb::ScanRegionsResponse> {
-        self.leader().await?;
-        let request = request.into_inner();
-        let region = self.store.standing().region;
-        let begins_in_time = request.end_key.is_empty() || region.start < request.end_key;
-        let ends_in_time = region.end.is_empty() || region.end > request.start_key;
-        let mut response = pb::ScanRegionsResponse {
+        let pb::ScanRegionsRequest {
+            start_key,
+            end_key,
+            limit,
+            ..
+        } = request.into_inner();
+        let regions = self
+            .regions_in(&[pb::KeyRange { start_key, end_key }], limit)
+            .await?;
+        Ok(Response::new(pb::ScanRegionsResponse {
             header: Some(self.header()),
-            ..pb::ScanRegionsResponse::default()
-        };
-        if begins_in_time && ends_in_time {
-            let found = self.region().await?;
-            response.regions = vec![pb::Region {
-                region: found.region.clone(),
-                leader: found.leader,
-                ..pb::Region::default()
-            }];
-            response.region_metas.extend(found.region);
-            response.leaders.extend(found.leader);
-        }
-        Ok(Response::new(response))
+            region_metas: regions
+                .iter()
+                .filter_map(|found| found.region.clone())
+                .collect(),
+            leaders: regions.iter().filter_map(|found| found.leader).collect(),
+            regions,
+        }))
+    }
+
+    async fn batch_scan_regions(
+        &self,
+        request: Request<pb::BatchScanRegionsRequest>,
+    ) -> Done<pb::BatchScanRegionsResponse> {
+        let request = request.into_inner();
+        Ok(Response::new(pb::BatchScanRegionsResponse {
+            regions: self.regions_in(&request.ranges, request.limit).await?,
+            header: Some(self.header()),
+        }))
+    }
+
+    async fn query_region(
+        &self,
+        request: Request<Streaming<pb::QueryRegionRequest>>,
+    ) -> Done<Self::QueryRegionStream> {
+        let service = self.clone();
+        let responses = request
+            .into_inner()
+            .then(move |request| service.clone().query(request));
+        Ok(Response::new(Box::pin(responses)))
+    }
+
+    async fn get_cluster_info(
+        &self,
+        _: Request<pb::GetClusterInfoRequest>,
+    ) -> Done<pb::GetClusterInfoResponse> {
+        Ok(Response::new(pb::GetClusterInfoResponse {
+            header: Some(self.header()),
+            service_modes: vec![pb::ServiceMode::Pd.into()],
+        }))
     }
 
     async fn get_store(&self, request: Request<pb::GetStoreRequest>) -> Done<pb::GetStoreResponse> {
@@ -247,7 +327,11 @@ impl Pd for PlacementService {
         };
         let header = match found {
             Some(_) => self.header(),
-            None => self.header_with(ErrorType::Unknown, format!("there is no store {id}")),
+            // The Go client recognizes a removed store by these words.
+            None => self.header_with(
+                ErrorType::Unknown,
+                format!("invalid store ID {id}, not found"),
+            ),
         };
         Ok(Response::new(pb::GetStoreResponse {
             header: Some(header),
@@ -280,6 +364,26 @@ impl Pd for PlacementService {
         Ok(Response::new(pb::GetGcSafePointResponse {
             header: Some(self.header()),
             safe_point: points.safe_point().0,
+        }))
+    }
+
+    async fn get_gc_state(
+        &self,
+        request: Request<pb::GetGcStateRequest>,
+    ) -> Done<pb::GetGcStateResponse> {
+        let pb::GetGcStateRequest {
+            header,
+            keyspace_scope,
+        } = request.into_inner();
+        let found = self.get_gc_safe_point(Request::new(pb::GetGcSafePointRequest { header }));
+        let found = found.await?.into_inner();
+        Ok(Response::new(pb::GetGcStateResponse {
+            header: found.header,
+            gc_state: Some(pb::GcState {
+                keyspace_scope,
+                txn_safe_point: found.safe_point,
+                gc_safe_point: found.safe_point,
+            }),
         }))
     }
 

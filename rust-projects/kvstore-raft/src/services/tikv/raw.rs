@@ -4,20 +4,33 @@
 //! [`super::upkeep`] removes them later.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use proto::tikv::kvrpcpb as pb;
+use proto::tikv::tikvpb::tikv_client::TikvClient;
 use replica::Epoch;
 use storage::{Batch, Direction, KeyRange, Reader};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, timeout};
 
 use super::MAX_REPLY_BYTES;
 use super::convert::{ascending, direction};
+use super::forward::{self, LeaderLocation};
+use super::regions;
 use super::route::{Admission, Mode, check_count, check_value};
-use super::store::{Failure, Store};
+use super::store::{Failure, PATIENCE, Store};
 use super::values::{Swap, Write, column, living, value_of};
 use super::work::look_in_turn;
 
 type Result<T> = std::result::Result<T, Failure>;
+
+/// Maximum time for which a node waits for the leader's reply to a forwarded scan.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(5);
+/// Limits the forwarded scans, so that they leave room for other forwarded requests.
+static FORWARDED_SCANS: Semaphore = Semaphore::const_new(8);
+/// The checksum that TiKV calls `Crc64_Xor`.
+static CRC_64: crc::Crc<u64> = crc::Crc::<u64>::new(&crc::CRC_64_XZ);
 
 fn admit<'a>(
     store: &Store,
@@ -245,10 +258,35 @@ impl Pairs {
     }
 }
 
+/// Scans raw keys. A node that does not lead forwards the request once, because tikv-client 0.4.0 does not repeat a raw scan at the new leader.
 pub(super) async fn scan(
     store: &Arc<Store>,
-    request: pb::RawScanRequest,
+    mut request: pb::RawScanRequest,
 ) -> Result<pb::RawScanResponse> {
+    let result = scan_here(store, request.clone()).await;
+    let context = request
+        .context
+        .as_mut()
+        .filter(|context| !context.is_retry_request);
+    let (Err(Failure::NotLeader), Some(context)) = (&result, context) else {
+        return result;
+    };
+    let LeaderLocation::There(channel) = forward::way(store, Instant::now() + PATIENCE).await
+    else {
+        return scan_here(store, request).await;
+    };
+    let Ok(_permit) = FORWARDED_SCANS.try_acquire() else {
+        return result;
+    };
+    context.is_retry_request = true;
+    context.peer = store.standing().leader.map(regions::peer);
+    match timeout(FORWARD_TIMEOUT, TikvClient::new(channel).raw_scan(request)).await {
+        Ok(Ok(response)) => Ok(response.into_inner()),
+        _ => result,
+    }
+}
+
+async fn scan_here(store: &Arc<Store>, request: pb::RawScanRequest) -> Result<pb::RawScanResponse> {
     let direction = direction(request.reverse);
     let range = ascending(request.start_key, request.end_key, request.reverse);
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
@@ -293,4 +331,40 @@ pub(super) async fn batch_scan(
         kvs: pairs.found,
         ..pb::RawBatchScanResponse::default()
     })
+}
+
+/// Returns the number and size of the pairs in some ranges, and the XOR of their checksums.
+pub(super) async fn checksum(
+    store: &Arc<Store>,
+    request: pb::RawChecksumRequest,
+) -> Result<pb::RawChecksumResponse> {
+    let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
+    check_count(request.ranges.len())?;
+    let ranges = request.ranges.into_iter();
+    let ranges =
+        ranges.map(|range| admission.scan((range.start_key, range.end_key), Direction::Forward));
+    let ranges = ranges.collect::<Result<Vec<_>>>()?;
+    let view = store.view(admission.epoch()).await?;
+    let now_ms = store.now_ms();
+    let (response, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
+        let mut response = pb::RawChecksumResponse::default();
+        for entry in ranges
+            .iter()
+            .flat_map(|range| view.scan(&column(range), Direction::Forward))
+        {
+            let (key, envelope) = entry?;
+            let key = key.slice(1..);
+            if let Some(value) = living(&key, &envelope, now_ms)? {
+                let mut digest = CRC_64.digest();
+                digest.update(&key);
+                digest.update(&value.payload);
+                response.checksum ^= digest.finalize();
+                response.total_kvs += 1;
+                response.total_bytes += (key.len() + value.payload.len()) as u64;
+            }
+        }
+        Ok(response)
+    })
+    .await?;
+    Ok(response)
 }

@@ -12,22 +12,27 @@ use super::store::Failure;
 use crate::base::metrics::Outcome;
 use crate::node::cluster_state::ClusterState;
 
-/// Writes an error to the matching field of the reply, and returns the outcome for the metrics.
+/// Writes an error to the matching field of the reply, and returns the outcome for the metrics. `region_id` is the region of the
+/// request.
 ///
 /// # Errors
 /// A gRPC status, if the reply has no field for the error.
 pub(super) fn tell<T: Reply>(
     failure: Failure,
     view: &ClusterState,
+    region_id: u64,
     reply: &mut T,
 ) -> Result<Outcome, Status> {
     let mut about_keys = |error| reply.set_key(error).map(|()| Outcome::KeyError);
     let (outcome, error) = match failure {
         Failure::Region(error) => (Outcome::RegionError, *error),
         // The client may repeat the request: `percolator` ensures that it takes effect only once.
-        Failure::NotLeader => (Outcome::RegionError, route::not_leader(view)),
-        Failure::Unknown => (Outcome::Unknown, route::not_leader(view)),
-        Failure::Stale => (Outcome::RegionError, route::epoch_not_match(view)),
+        Failure::NotLeader => (Outcome::RegionError, route::not_leader(view, region_id)),
+        Failure::Unknown => (Outcome::Unknown, route::not_leader(view, region_id)),
+        Failure::Stale => (
+            Outcome::RegionError,
+            route::epoch_not_match(view, region_id),
+        ),
         Failure::Busy => {
             let error = errorpb::Error {
                 message: "this node is busy".into(),
@@ -142,6 +147,7 @@ fn key_error(refusal: Refusal) -> pb::KeyError {
                     ConflictReason::Optimistic => Reason::Optimistic,
                     ConflictReason::RolledBack => Reason::SelfRolledBack,
                     ConflictReason::Pessimistic => Reason::PessimisticRetry,
+                    ConflictReason::NotLatest => Reason::RcCheckTs,
                 }
                 .into(),
             }),

@@ -10,7 +10,7 @@ use percolator::{
     CheckSecondaries, CheckStatus, LockInfo, LockKind, MvccReader, Refusal, Release, Resolve,
     ResolveRolledBack, RollbackCause, ScanLocks, Secondaries, Timestamp, TxnStatus,
 };
-use proto::tikv::kvrpcpb::{self as pb, Action};
+use proto::tikv::kvrpcpb::{self as pb, Action, ApiVersion};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
 use replica::Epoch;
 use storage::{Batch, Direction, KeyRange};
@@ -18,7 +18,7 @@ use storage::{Batch, Direction, KeyRange};
 use super::convert::range;
 use super::forward::{self, LeaderLocation};
 use super::refusal::lock_info;
-use super::route::{Admission, Mode, check_count, check_key_length, check_version};
+use super::route::{Admission, Mode, check_count, check_key_length};
 use super::store::{Failure, PATIENCE, Reads, Store};
 use super::transactional::{admit, bounded, distinct};
 use super::values;
@@ -42,8 +42,7 @@ pub(super) async fn check_status(
     store: &Arc<Store>,
     request: pb::CheckTxnStatusRequest,
 ) -> Result<pb::CheckTxnStatusResponse> {
-    let (mode, context) = (Mode::Transactional, request.context.as_ref());
-    let admission = Admission::of_keys(store, mode, context, [&request.primary_key])?;
+    let epoch = admit(store, request.context.as_ref(), [&request.primary_key])?;
     // The highest timestamp stands for a read of the latest version, or for a forced rollback.
     let of_caller = [request.caller_start_ts, request.current_ts].into_iter();
     let of_caller = of_caller.filter(|&ts| ts != Timestamp::MAX.0);
@@ -62,13 +61,12 @@ pub(super) async fn check_status(
     };
     let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
-    let (epoch, region) = (admission.epoch(), admission.region());
-    let mut found = status(store, check.clone(), Caller::Client, epoch, &region).await;
+    let mut found = status(store, check.clone(), Caller::Client, epoch).await;
     if let Err(Failure::Refused(Refusal::PrimaryMismatch(lock))) = &found
         && lock.is_expired(check.now)
     {
-        resolve_false_primary(store, lock, check.clone(), epoch, &region).await?;
-        found = status(store, check, Caller::Client, epoch, &region).await;
+        resolve_false_primary(store, lock, check.clone(), epoch).await?;
+        found = status(store, check, Caller::Client, epoch).await;
     }
     let action = match found? {
         TxnStatus::Alive { lock, pushed } => {
@@ -93,23 +91,59 @@ pub(super) async fn check_status(
     Ok(response)
 }
 
-/// Returns the status of a transaction. If its primary key has neither a lock nor a record, looks for other locks of the transaction in
-/// `region`. Decides an expired asynchronous commit before it returns the status.
+/// Rolls back the transaction of an expired primary lock, or returns its commit timestamp. Older clients send this request instead of
+/// `KvCheckTxnStatus`.
+pub(super) async fn cleanup(
+    store: &Arc<Store>,
+    request: pb::CleanupRequest,
+) -> Result<pb::CleanupResponse> {
+    let check = pb::CheckTxnStatusRequest {
+        context: request.context,
+        primary_key: request.key,
+        lock_ts: request.start_version,
+        // 0 means that the client has checked the lifetime of the lock itself.
+        current_ts: match request.current_ts {
+            0 => Timestamp::MAX.0,
+            now => now,
+        },
+        rollback_if_not_exist: true,
+        ..pb::CheckTxnStatusRequest::default()
+    };
+    let status = check_status(store, check).await?;
+    let is_alive = |lock| pb::KeyError {
+        locked: Some(lock),
+        ..pb::KeyError::default()
+    };
+    Ok(pb::CleanupResponse {
+        region_error: None,
+        error: status.lock_info.map(is_alive),
+        commit_version: status.commit_version,
+    })
+}
+
+/// Does nothing: the leader removes old versions by itself, after a client has moved the safe point.
+pub(super) async fn collect_garbage(
+    store: &Arc<Store>,
+    request: pb::GcRequest,
+) -> Result<pb::GcResponse> {
+    admit(store, request.context.as_ref(), [])?;
+    Ok(pb::GcResponse::default())
+}
+
+/// Returns the status of a transaction. If its primary key has neither a lock nor a record, looks for other locks of the transaction.
+/// Decides an expired asynchronous commit before it returns the status.
 async fn status(
     store: &Arc<Store>,
     check: CheckStatus,
     caller: Caller,
     epoch: Epoch,
-    region: &KeyRange,
 ) -> Result<TxnStatus> {
     let now = check.now;
     match store.change_unlimited(check.clone(), epoch).await {
         Err(Failure::Refused(Refusal::TxnNotFound { .. })) => {
-            unknown_at_primary(store, check, epoch, region).await
+            unknown_at_primary(store, check, epoch).await
         }
-        Ok(TxnStatus::Alive { lock, .. })
-            if lock.is_expired(now) && are_in(region, &lock.secondaries) =>
-        {
+        Ok(TxnStatus::Alive { lock, .. }) if lock.is_expired(now) && lock.secondaries.is_some() => {
             finish(store, lock, check, caller, epoch).await
         }
         other => other,
@@ -123,7 +157,6 @@ async fn resolve_false_primary(
     lock: &LockInfo,
     asked: CheckStatus,
     epoch: Epoch,
-    region: &KeyRange,
 ) -> Result<()> {
     if lock.kind == LockKind::Pessimistic {
         return release(store, vec![lock.key.clone()], lock.start_ts, epoch).await;
@@ -134,7 +167,7 @@ async fn resolve_false_primary(
         about_pessimistic_lock: false,
         ..asked
     };
-    let commit_ts = match status(store, check, Caller::Client, epoch, region).await {
+    let commit_ts = match status(store, check, Caller::Client, epoch).await {
         Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts),
         Ok(TxnStatus::RolledBack(_)) => None,
         Ok(_) => return Ok(()),
@@ -156,13 +189,6 @@ async fn resolve_false_primary(
     store.change_unlimited(resolve, epoch).await
 }
 
-/// Returns whether `region` contains all keys in `secondaries`. Returns false if there is no such list, because then the transaction is not
-/// an asynchronous commit.
-fn are_in(region: &KeyRange, secondaries: &Option<Vec<Bytes>>) -> bool {
-    let secondaries = secondaries.as_ref();
-    secondaries.is_some_and(|keys| keys.iter().all(|key| region.contains(key)))
-}
-
 /// Returns the status of a transaction whose primary key has neither a lock nor a record, although a client has found another lock of the
 /// transaction. tikv-client 0.4.0 treats the error `TxnNotFound` as final, and never asks for a rollback. So the transaction counts as
 /// alive until the other lock expires, and is then rolled back.
@@ -170,11 +196,12 @@ async fn unknown_at_primary(
     store: &Arc<Store>,
     mut check: CheckStatus,
     epoch: Epoch,
-    region: &KeyRange,
 ) -> Result<TxnStatus> {
     let start_ts = BTreeMap::from([(check.start_ts, None)]);
     let view = store.view(epoch).await?;
-    let locks = look(&*view, |view| locks_of(view, region, &start_ts, 1))?;
+    let locks = look(&*view, |view| {
+        locks_of(view, &KeyRange::all(), &start_ts, 1)
+    })?;
     match locks.into_iter().next() {
         Some(lock) if lock.is_expired(check.now) => {
             check.rollback_if_unknown = true;
@@ -312,16 +339,14 @@ pub(super) async fn resolve(
                 .collect()
         }
     };
-    let context = request.context.as_ref();
-    let admission = Admission::of_keys(store, Mode::Transactional, context, &request.keys)?;
-    let epoch = admission.epoch();
+    let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let highest = |(start_ts, commit_ts): (&Timestamp, &Option<Timestamp>)| {
         commit_ts.unwrap_or_default().max(*start_ts).0
     };
     let highest = fates.iter().map(highest).max();
     store.check_not_in_future(highest).await?;
     match request.keys.is_empty() {
-        true => resolve_all(store, &fates, epoch, &admission.region()).await?,
+        true => resolve_all(store, &fates, epoch).await?,
         false => resolve_keys(store, distinct(request.keys), &fates, epoch).await?,
     }
     Ok(pb::ResolveLockResponse::default())
@@ -346,15 +371,14 @@ async fn resolve_keys(
     store.change(resolve, epoch).await
 }
 
-/// Commits or rolls back all locks in `region` that belong to the transactions in `fates`, in batches. `fates` contains the commit
+/// Commits or rolls back all locks that belong to the transactions in `fates`, in batches. `fates` contains the commit
 /// timestamp of each transaction, or `None` to roll it back.
 async fn resolve_all(
     store: &Arc<Store>,
     fates: &BTreeMap<Timestamp, Option<Timestamp>>,
     epoch: Epoch,
-    region: &KeyRange,
 ) -> Result<()> {
-    let mut range = region.clone();
+    let mut range = KeyRange::all();
     loop {
         let _permit = store.resolving.acquire().await;
         let view = store.view(epoch).await?;
@@ -377,7 +401,7 @@ async fn resolve_all(
         for (start_ts, keys) in by_transaction {
             for keys in keys.chunks(percolator::deletions_per_batch(&keys)) {
                 let keys = keys.to_vec();
-                finish_keys(store, keys, start_ts, fates[&start_ts], epoch, region).await?;
+                finish_keys(store, keys, start_ts, fates[&start_ts], epoch).await?;
             }
         }
         if is_last {
@@ -393,7 +417,6 @@ async fn finish_keys(
     start_ts: Timestamp,
     commit_ts: Option<Timestamp>,
     epoch: Epoch,
-    region: &KeyRange,
 ) -> Result<()> {
     if commit_ts.is_some() {
         let resolve = Resolve {
@@ -406,7 +429,7 @@ async fn finish_keys(
     let resolve = ResolveRolledBack {
         keys,
         start_ts,
-        held: region.clone(),
+        held: KeyRange::all(),
     };
     store.change(resolve, epoch).await
 }
@@ -473,16 +496,7 @@ async fn finish_locks(
     };
     // Release 0.1 accepted a primary key of any length.
     let status = match check_key_length(&check.primary) {
-        Ok(()) => {
-            status(
-                store,
-                check,
-                Caller::GarbageCollection,
-                epoch,
-                &KeyRange::all(),
-            )
-            .await
-        }
+        Ok(()) => status(store, check, Caller::GarbageCollection, epoch).await,
         Err(_) => Ok(TxnStatus::RolledBack(RollbackCause::Unknown)),
     };
     let commit_ts = match status {
@@ -586,29 +600,25 @@ pub(super) async fn destroy_range(
     }
 }
 
-/// Deletes the range on the leader. Only the leader is certain to know the API version, so it checks the version of the request.
+/// Deletes the range on the leader. With API version 1, deletes raw and transactional keys, as TiKV does.
 async fn destroy(store: &Arc<Store>, request: &pb::UnsafeDestroyRangeRequest) -> Result<()> {
-    let Some(api) = store.api.get() else {
-        // This node has just become the leader. It reads the version, and the caller tries again.
-        return store.api.learn(store).await.and(Err(Failure::NotLeader));
-    };
-    if let Some(context) = &request.context {
-        check_version(api, context)?;
-    }
     let keys = range(request.start_key.clone(), request.end_key.clone());
-    let changes = match api.mode_of(&request.start_key) {
-        None => {
-            let why =
-                "the range to delete must begin with `r` (raw keys) or `x` (transactional keys)";
-            return Err(Failure::Invalid(why.into()));
-        }
-        Some(Mode::Transactional) => percolator::destroy(&keys),
-        Some(Mode::Raw) => {
-            let mut changes = Batch::new();
-            changes.delete_range(values::column(&keys));
-            changes
-        }
+    let only = match request.context.as_ref().map(pb::Context::api_version) {
+        Some(ApiVersion::V2) => Some(Mode::of(&request.start_key).ok_or_else(|| {
+            Failure::Invalid(
+                "the range to delete must begin with `r` (raw keys) or `x` (transactional keys)"
+                    .into(),
+            )
+        })?),
+        _ => None,
     };
+    let mut changes = Batch::new();
+    if only != Some(Mode::Raw) {
+        changes = percolator::destroy(&keys);
+    }
+    if only != Some(Mode::Transactional) {
+        changes.delete_range(values::column(&keys));
+    }
     store.delete_ranges(None, changes).await
 }
 

@@ -1,32 +1,25 @@
 //! Checks whether this node may execute a request: the request must be for this node and its region, and its keys must be in the right key
 //! space.
 //!
-//! In API version 2, a key begins with its mode, `r` or `x`, and three bytes for the number of the key space. In version 1, all keys are of
-//! one kind and have no prefix. The bounds of a region are memory-comparable keys, except with raw keys of version 1, which are not
-//! encoded.
-
-use std::sync::Arc;
+//! Each request names its API version. In version 2, a key begins with its mode, `r` or `x`, and three bytes for the number of the key space.
+//! In version 1, keys have no prefix. The node stores both as they are. Clients compare the bounds of a region with memory-comparable keys,
+//! except for raw keys of version 1, which they do not encode.
 
 use bytes::Bytes;
 use proto::tikv::errorpb::{
     self, EpochNotMatch, KeyNotInRegion, NotLeader, RegionNotFound, StoreNotMatch,
 };
 use proto::tikv::kvrpcpb::{ApiVersion, Context};
-use proto::tikv::metapb;
-use raft::NodeId;
-use replica::{Epoch, Region};
+use replica::Epoch;
 use storage::{Direction, KeyRange};
 
 use super::MAX_REPLY_BYTES;
 use super::convert::range;
+use super::regions::{self, Region, peer};
 use super::store::{Failure, Store};
-use crate::base::config::Api;
 use crate::node::cluster_state::ClusterState;
 
 type Result<T> = std::result::Result<T, Failure>;
-
-/// Id of the only region.
-pub(super) const REGION_ID: u64 = 1;
 
 /// Maximum length of a key, the same as in TiKV (`storage.max-key-size`). The engine allows longer keys, but each lock repeats the primary
 /// key, and each version repeats its key.
@@ -44,85 +37,41 @@ pub(super) enum Mode {
     Transactional,
 }
 
-/// Returns the region's replica on a node, which TiKV calls a peer. The peer has the same number as the node, because there is only one
-/// region.
-pub(super) fn peer(node: NodeId) -> metapb::Peer {
-    metapb::Peer {
-        id: node,
-        store_id: node,
-        ..metapb::Peer::default()
-    }
-}
-
-/// Returns the region in TiKV's format.
-pub(super) fn region(view: &ClusterState) -> metapb::Region {
-    let region = &view.standing.region;
-    metapb::Region {
-        id: REGION_ID,
-        start_key: region.start.clone(),
-        end_key: region.end.clone(),
-        region_epoch: Some(epoch(region.epoch)),
-        peers: view
-            .registry
-            .members()
-            .map(|(node, _)| peer(node))
-            .collect(),
-    }
-}
-
-fn epoch(epoch: Epoch) -> metapb::RegionEpoch {
-    metapb::RegionEpoch {
-        conf_ver: epoch.configuration,
-        version: epoch.version,
+impl Mode {
+    /// Returns the mode of a key of API version 2; `None` if the key is invalid.
+    pub(super) fn of(key: &[u8]) -> Option<Self> {
+        match key.first() {
+            Some(b'r') => Some(Self::Raw),
+            Some(b'x') => Some(Self::Transactional),
+            _ => None,
+        }
     }
 }
 
 /// Returns an error which says that this node is not the leader. It names the leader, if known.
-pub(super) fn not_leader(view: &ClusterState) -> errorpb::Error {
+pub(super) fn not_leader(view: &ClusterState, region_id: u64) -> errorpb::Error {
     let leader = view.standing.leader;
     let other = leader.filter(|leader| *leader != view.identity.node);
     errorpb::Error {
         message: "this node is not the leader of the region".into(),
         not_leader: Some(NotLeader {
-            region_id: REGION_ID,
+            region_id,
             leader: other.map(peer),
         }),
         ..errorpb::Error::default()
     }
 }
 
-/// Returns an error which says that the region has changed. It contains the current region.
-pub(super) fn epoch_not_match(view: &ClusterState) -> errorpb::Error {
+/// Returns an error which says that a region has changed. It contains the current state of the region.
+pub(super) fn epoch_not_match(view: &ClusterState, region_id: u64) -> errorpb::Error {
+    let current = regions::all(view).filter(|region| region.id == region_id);
     errorpb::Error {
         message: "the region has changed".into(),
         epoch_not_match: Some(EpochNotMatch {
-            current_regions: vec![region(view)],
+            current_regions: current.map(|region| region.message(view)).collect(),
         }),
         ..errorpb::Error::default()
     }
-}
-
-/// Checks that the client uses the API version of the cluster.
-pub(super) fn check_version(api: Api, context: &Context) -> Result<()> {
-    let asked = context.api_version();
-    if api.serves(asked) {
-        return Ok(());
-    }
-    let (version, advice) = match api {
-        Api::V2 => (
-            "2",
-            "give the client a keyspace, as with `Config::with_default_keyspace()`",
-        ),
-        Api::V1Raw | Api::V1Transactional => ("1", "configure the client without a keyspace"),
-    };
-    let asked = match asked {
-        ApiVersion::V1 => "1",
-        ApiVersion::V1ttl => "1 with time to live",
-        ApiVersion::V2 => "2",
-    };
-    Err(Failure::Invalid(format!(
-        "the cluster has API version {version}, but the request has version {asked}: {advice}"
-    )))
 }
 
 /// Checks that a key is not too long.
@@ -157,13 +106,14 @@ pub(super) fn check_value(value: &[u8]) -> Result<()> {
 
 /// A request that was accepted for the current region. Its methods check keys and ranges of the request.
 pub(super) struct Admission {
-    api: Api,
+    version: ApiVersion,
     mode: Mode,
-    region: Arc<Region>,
+    region: Region,
+    epoch: Epoch,
 }
 
 impl Admission {
-    /// Checks that a request is for this node, and that the client knows the current region and the API version.
+    /// Checks that a request is for this node, and that the client knows the current state of the region.
     pub(super) fn new(store: &Store, mode: Mode, context: Option<&Context>) -> Result<Self> {
         let view = store.shared().look();
         let context =
@@ -181,7 +131,7 @@ impl Admission {
                 ..errorpb::Error::default()
             });
         }
-        if context.region_id != REGION_ID {
+        let Some(region) = regions::all(&view).find(|region| region.id == context.region_id) else {
             return refuse(errorpb::Error {
                 message: "this store has no such region".into(),
                 region_not_found: Some(RegionNotFound {
@@ -189,22 +139,20 @@ impl Admission {
                 }),
                 ..errorpb::Error::default()
             });
-        }
-        // A node that has just become the leader does not know the API version yet.
-        let Some(api) = store
-            .api
-            .get()
-            .filter(|_| view.standing.leader == Some(own))
-        else {
-            return Err(Failure::NotLeader);
         };
-        check_version(api, context)?;
+        if view.standing.leader != Some(own) {
+            return Err(Failure::NotLeader);
+        }
         check_count(context.resolved_locks.len() + context.committed_locks.len())?;
-        let region = Arc::clone(&view.standing.region);
-        if context.region_epoch != Some(epoch(region.epoch)) {
+        if context.region_epoch != Some(region.epoch) {
             return Err(Failure::Stale);
         }
-        Ok(Self { api, mode, region })
+        Ok(Self {
+            version: context.api_version(),
+            mode,
+            region,
+            epoch: view.standing.region.epoch,
+        })
     }
 
     /// Checks a request for single keys in the same way as [`Self::new`], and also that the region contains `keys`.
@@ -222,15 +170,9 @@ impl Admission {
         Ok(admission)
     }
 
-    /// Returns the epoch of the region.
+    /// Returns the epoch with which the store executes the request.
     pub(super) fn epoch(&self) -> Epoch {
-        self.region.epoch
-    }
-
-    /// Returns the range of all keys in the region.
-    pub(super) fn region(&self) -> KeyRange {
-        let bound = |bound| self.api.of_region(bound);
-        range(bound(&self.region.start), bound(&self.region.end))
+        self.epoch
     }
 
     /// Returns the part of a scan's range `[start, end)` that is in the region. The region must contain the key at which the scan begins.
@@ -243,20 +185,19 @@ impl Admission {
             Direction::Forward => {
                 self.check_key(&start)?;
                 if !self.contains_end(&end) {
-                    end = self.api.of_region(&self.region.end);
+                    end = self.decode(&self.region.end);
                 }
             }
             Direction::Reverse => {
                 self.check_mode(&start)?;
                 if !self.contains_end(&end) {
-                    match self.api {
-                        // With raw keys of version 1, the region contains all keys, and a client that scans backwards from the last key
-                        // sends an empty `end`.
-                        Api::V1Raw => end = self.region.end.clone(),
-                        Api::V2 | Api::V1Transactional => return Err(self.not_in_region(&end)),
+                    // A client that scans raw keys of version 1 backwards from the last key sends an empty `end` to the first region.
+                    if self.encodes_keys() || !end.is_empty() {
+                        return Err(self.not_in_region(&end));
                     }
+                    end = self.region.end.clone();
                 }
-                start = start.max(self.api.of_region(&self.region.start));
+                start = start.max(self.decode(&self.region.start));
             }
         }
         Ok(range(start, end))
@@ -273,37 +214,59 @@ impl Admission {
 
     /// Checks that a key has the right kind and length and is in the region.
     fn check_key(&self, key: &Bytes) -> Result<()> {
-        self.check_mode(key)?;
-        check_key_length(key)?;
-        match self.region.contains(&self.api.in_region(key)) {
+        self.check_key_of_any_region(key)?;
+        match self.region.contains(&self.encode(key)) {
             true => Ok(()),
             false => Err(self.not_in_region(key)),
         }
     }
 
+    /// Checks that a key has the right kind and length.
+    pub(super) fn check_key_of_any_region(&self, key: &[u8]) -> Result<()> {
+        self.check_mode(key)?;
+        check_key_length(key)
+    }
+
     /// Checks that a key is of the kind that the request needs.
     fn check_mode(&self, key: &[u8]) -> Result<()> {
-        if self.api.mode_of(key) == Some(self.mode) {
+        if self.version != ApiVersion::V2 || Mode::of(key) == Some(self.mode) {
             return Ok(());
         }
-        let (kind, other, prefix) = match self.mode {
-            Mode::Raw => ("raw", "transactional", 'r'),
-            Mode::Transactional => ("transactional", "raw", 'x'),
+        let (kind, prefix) = match self.mode {
+            Mode::Raw => ("raw", 'r'),
+            Mode::Transactional => ("transactional", 'x'),
         };
-        Err(Failure::Invalid(match self.api {
-            Api::V2 => format!(
-                "the key of a {kind} request must begin with `{prefix}`: raw and transactional keys are separate"
-            ),
-            Api::V1Raw | Api::V1Transactional => format!(
-                "the cluster was created for {other} keys with API version 1, but this is a {kind} request: create a cluster for {kind} keys, or one with API version 2 for both"
-            ),
-        }))
+        Err(Failure::Invalid(format!(
+            "the key of a {kind} request must begin with `{prefix}`: raw and transactional keys are separate"
+        )))
+    }
+
+    fn encodes_keys(&self) -> bool {
+        self.version == ApiVersion::V2 || self.mode == Mode::Transactional
+    }
+
+    /// Encodes a key so that it can be compared with the bounds of the region.
+    fn encode(&self, key: &[u8]) -> Vec<u8> {
+        match self.encodes_keys() {
+            true => percolator::memcomparable_key(key),
+            false => key.to_vec(),
+        }
+    }
+
+    /// Decodes a bound of the region, so that it can be compared with the keys in the request. An empty bound stays empty.
+    fn decode(&self, bound: &Bytes) -> Bytes {
+        match self.encodes_keys() {
+            true => percolator::memcomparable_decoded(bound)
+                .unwrap_or_default()
+                .into(),
+            false => bound.clone(),
+        }
     }
 
     /// Returns whether a range that ends at `end` ends within the region. An empty `end` means that the range has no end.
     fn contains_end(&self, end: &[u8]) -> bool {
         let last = &self.region.end;
-        last.is_empty() || (!end.is_empty() && self.api.in_region(end) <= *last)
+        last.is_empty() || (!end.is_empty() && self.encode(end) <= *last)
     }
 
     fn not_in_region(&self, key: &Bytes) -> Failure {
@@ -311,7 +274,7 @@ impl Admission {
             message: "the key is not in the region".into(),
             key_not_in_region: Some(KeyNotInRegion {
                 key: key.clone(),
-                region_id: REGION_ID,
+                region_id: self.region.id,
                 start_key: self.region.start.clone(),
                 end_key: self.region.end.clone(),
             }),

@@ -36,7 +36,6 @@ use storage::{Batch, Limits, Op, Reader};
 use tokio::sync::{OwnedRwLockReadGuard, OwnedRwLockWriteGuard, RwLock, Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::api::KnownApi;
 use super::forward::LeaderChannel;
 use super::oracle::LeaderOracle;
 use super::points::safe_points;
@@ -135,7 +134,6 @@ pub(super) struct Store {
     shared: Shared,
     inbox: NodeHandle,
     pub(super) oracle: LeaderOracle,
-    pub(super) api: KnownApi,
     state: Mutex<State>,
     tickets: AtomicU64,
     /// Size of the values that the running requests have read, and of their changes and latches.
@@ -160,7 +158,7 @@ pub(super) struct State {
     latches: Latches,
     /// Channels that tell the waiting requests that they hold all of their latches.
     behind: HashMap<Ticket, oneshot::Sender<()>>,
-    in_flight: ConcurrencyManager,
+    pub(super) in_flight: ConcurrencyManager,
     /// The last term in which `in_flight` received an upper bound on the timestamps of reads under earlier leaders.
     synced_in: Term,
     /// The last term in which a majority confirmed this node's leadership, and the engine that contains all commits of earlier leaders. The
@@ -202,11 +200,9 @@ impl Drop for Held {
 
 impl Store {
     pub(super) fn new(shared: Shared, inbox: NodeHandle) -> Self {
-        let api = KnownApi::new(shared.look().api);
         Self {
             shared,
             inbox,
-            api,
             oracle: LeaderOracle::default(),
             state: Mutex::default(),
             tickets: AtomicU64::new(1),

@@ -12,6 +12,7 @@ use percolator::{
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
 use proto::tikv::kvrpcpb::{self as pb, Op};
 use replica::Epoch;
+use storage::KeyRange;
 use tokio::time::Instant;
 
 use super::MAX_REPLY_BYTES;
@@ -115,10 +116,9 @@ pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Resu
     checked.collect()
 }
 
-/// Checks the length of the primary key, and the total size of the locks. Each lock repeats the primary key, so the locks may be much
+/// Checks the total size of the locks. Each lock repeats the primary key, so the locks may be much
 /// larger than the request.
 fn locks_must_fit(keys: usize, primary: &[u8]) -> Result<()> {
-    route::check_key_length(primary)?;
     let bytes = keys.saturating_mul(primary.len());
     match bytes > MAX_CHANGE_BYTES {
         true => Err(Failure::TooLarge(bytes)),
@@ -137,14 +137,15 @@ async fn lifetime_ms(store: &Store, start_ts: u64, ttl_ms: u64) -> Result<u64> {
 }
 
 /// Checks the secondary keys of an asynchronous commit.
-fn check_secondaries(keys: &[Bytes]) -> Result<()> {
+fn check_secondaries(admission: &Admission, keys: &[Bytes]) -> Result<()> {
     let (count, bytes) = (keys.len(), keys.iter().map(Bytes::len).sum::<usize>());
     if count > MAX_SECONDARIES || bytes > MAX_SECONDARIES_BYTES {
         return Err(Failure::Invalid(format!(
             "the async commit has {count} secondary keys with {bytes} bytes, the limits are {MAX_SECONDARIES} keys and {MAX_SECONDARIES_BYTES} bytes: commit this transaction without async commit"
         )));
     }
-    keys.iter().try_for_each(|key| route::check_key_length(key))
+    keys.iter()
+        .try_for_each(|key| admission.check_key_of_any_region(key))
 }
 
 /// Checks that a prewrite has each key only once. Other requests may repeat a key: tikv-client passes on the keys of the application.
@@ -190,7 +191,12 @@ pub(super) async fn prewrite(
     request: pb::PrewriteRequest,
 ) -> Result<pb::PrewriteResponse> {
     let keys = request.mutations.iter().map(|mutation| &mutation.key);
-    let epoch = admit(store, request.context.as_ref(), keys)?;
+    let admission = Admission::of_keys(
+        store,
+        route::Mode::Transactional,
+        request.context.as_ref(),
+        keys,
+    )?;
     store
         .check_not_in_future([
             request.start_version,
@@ -204,15 +210,14 @@ pub(super) async fn prewrite(
         mutation.holds_pessimistic_lock = *action == PessimisticAction::DoPessimisticCheck as i32;
     }
     locks_must_fit(mutations.len(), &request.primary_lock)?;
-    admit(store, request.context.as_ref(), [&request.primary_lock])?;
+    admission.check_key_of_any_region(&request.primary_lock)?;
     check_distinct(&mutations)?;
     let max_read_ts = Timestamp::ZERO;
     let (one_phase, asynchronous) = (request.try_one_pc, request.use_async_commit);
     let mode = match (one_phase, asynchronous) {
         (true, _) => Mode::OnePhase { max_read_ts },
         (false, true) => {
-            check_secondaries(&request.secondaries)?;
-            admit(store, request.context.as_ref(), &request.secondaries)?;
+            check_secondaries(&admission, &request.secondaries)?;
             Mode::Async {
                 secondaries: request.secondaries,
                 max_read_ts,
@@ -231,7 +236,7 @@ pub(super) async fn prewrite(
         mode,
     };
     let mut response = pb::PrewriteResponse::default();
-    match store.change(prewrite, epoch).await {
+    match store.change(prewrite, admission.epoch()).await {
         Ok(done) => {
             if one_phase {
                 response.one_pc_commit_ts = done.committed.unwrap_or_default().0;
@@ -249,9 +254,7 @@ pub(super) async fn commit(
     store: &Arc<Store>,
     request: pb::CommitRequest,
 ) -> Result<pb::CommitResponse> {
-    let (mode, context) = (route::Mode::Transactional, request.context.as_ref());
-    let admission = Admission::of_keys(store, mode, context, &request.keys)?;
-    let epoch = admission.epoch();
+    let epoch = admit(store, request.context.as_ref(), &request.keys)?;
     let checked = store.check_not_in_future([request.commit_version]).await;
     if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, request.keys.first()) {
         // This error tells the client that its transaction is aborted, so let the locks expire now. The request has no effect unless
@@ -272,7 +275,7 @@ pub(super) async fn commit(
         keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
         commit_ts: Timestamp(request.commit_version),
-        held: admission.region(),
+        held: KeyRange::all(),
     };
     let mut committed = store.change(commit.clone(), epoch).await;
     if let Err(Failure::Refused(Refusal::PrimaryNotCommitted { primary, .. })) = &committed {
@@ -307,9 +310,14 @@ pub(super) async fn lock(
 ) -> Result<pb::PessimisticLockResponse> {
     let mutations = request.mutations;
     let keys = mutations.iter().map(|mutation| &mutation.key);
-    let epoch = admit(store, request.context.as_ref(), keys)?;
+    let admission = Admission::of_keys(
+        store,
+        route::Mode::Transactional,
+        request.context.as_ref(),
+        keys,
+    )?;
     locks_must_fit(mutations.len(), &request.primary_lock)?;
-    admit(store, request.context.as_ref(), [&request.primary_lock])?;
+    admission.check_key_of_any_region(&request.primary_lock)?;
     store
         .check_not_in_future([
             request.start_version,
@@ -325,12 +333,17 @@ pub(super) async fn lock(
         primary: request.primary_lock,
         start_ts: Timestamp(request.start_version),
         for_update_ts: Timestamp(request.for_update_ts),
+        accepts_up_to: Timestamp::ZERO,
         ttl_ms: lifetime_ms(store, request.start_version, request.lock_ttl).await?,
         min_commit_ts: Timestamp(request.min_commit_ts),
     };
     let deadline = Instant::now() + patience(request.wait_timeout);
     let mut response = pb::PessimisticLockResponse::default();
-    match store.acquire(acquire, epoch, deadline).await {
+    // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go client lets the application choose this
+    // timestamp, so it must learn about newer commits. Only the Go client sets `min_commit_ts`.
+    let takes_newest = request.return_values && request.min_commit_ts == 0;
+    let epoch = admission.epoch();
+    match store.acquire(acquire, takes_newest, epoch, deadline).await {
         Ok(values) if request.return_values || request.check_existence => {
             response.not_founds = values.iter().map(Option::is_none).collect();
             if request.return_values {

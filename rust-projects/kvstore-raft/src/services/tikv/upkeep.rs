@@ -1,5 +1,5 @@
-//! Background tasks of the leader: they set the API version of a new cluster, extend the timestamp window, and remove expired raw values
-//! and the old versions that no transaction can read.
+//! Background tasks of the leader: they extend the timestamp window, and remove expired raw values and the
+//! old versions that no transaction can read.
 
 use std::ops::Bound;
 use std::sync::Arc;
@@ -13,7 +13,6 @@ use super::resolving::finish_below;
 use super::store::{Failure, Store};
 use super::values;
 use super::work::run_blocking;
-use crate::node::cluster_state::ClusterState;
 
 /// Pause between two rounds of garbage collection.
 const PAUSE: Duration = Duration::from_secs(5);
@@ -23,24 +22,10 @@ const EXPIRY_PAUSE: Duration = Duration::from_secs(60);
 const EXPIRY_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 /// Pause between two checks of the timestamp window. Half of the window lasts for 1.5 s.
 const RENEWAL: Duration = Duration::from_millis(500);
-/// Pause before the next attempt to learn the API version.
-const RETRY: Duration = Duration::from_millis(20);
 /// Pause between two pages of keys, so that garbage collection hardly slows down the clients.
 const BREATH: Duration = Duration::from_millis(5);
 /// Maximum number of keys that are examined at once.
 const PAGE: usize = 256;
-
-/// Sets or reads the cluster's API version as soon as this node leads.
-pub(super) async fn learn_api(store: Arc<Store>) {
-    let leads = |view: &ClusterState| view.standing.leader == Some(view.identity.node);
-    loop {
-        store.shared().until(leads).await;
-        match store.api.learn(&store).await {
-            Ok(()) => return,
-            Err(_) => sleep(RETRY).await,
-        }
-    }
-}
 
 /// Extends the timestamp window before it is used up, so that requests for timestamps need not wait for the log. Never returns.
 pub(super) async fn renew_windows(store: Arc<Store>) {

@@ -87,14 +87,16 @@ impl Waiters {
         let Some(holder) = holder.filter(|_| !was_unlocked) else {
             return self.wake(key);
         };
-        for waiter in self.queues.held_by(key, holder) {
+        let waiters = self.queues.held_by(key, holder);
+        for waiter in &waiters {
             self.graph.stop(waiter.start_ts, waiter.holder);
-            let wait = WaitFor {
-                waiter: waiter.start_ts,
-                holder,
-                key: Bytes::copy_from_slice(key),
-            };
-            if self.graph.wait(&wait, now_ms).is_err() {
+        }
+        let transactions = waiters.iter().map(|waiter| waiter.start_ts);
+        let deadlocked =
+            self.graph
+                .wait_all(transactions, holder, &Bytes::copy_from_slice(key), now_ms);
+        for waiter in waiters {
+            if deadlocked.contains(&waiter.start_ts) {
                 // Wake the request: its next attempt returns the deadlock error.
                 self.queues.cancel(waiter.ticket);
                 self.tell(waiter.ticket);

@@ -89,6 +89,7 @@ impl<'a> Words<'a> {
             ts: timestamp(ts),
             bypass: one("bypass").collect(),
             access: one("access").collect(),
+            must_be_latest: self.named.contains_key("latest"),
         }
     }
 
@@ -192,6 +193,7 @@ fn change(engine: &MemoryEngine, name: &str, mut words: Words<'_>) -> String {
                 primary: key(words.named["primary"]),
                 start_ts: timestamp(words.plain[0]),
                 for_update_ts: words.timestamp("update"),
+                accepts_up_to: words.timestamp("accepts"),
                 ttl_ms: words.number("ttl", 100),
                 min_commit_ts: words.timestamp("min"),
             };

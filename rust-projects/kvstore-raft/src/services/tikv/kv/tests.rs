@@ -43,7 +43,7 @@ fn region(mode: char, version: u64) -> Region {
 
 fn context(version: u64) -> Option<Context> {
     Some(Context {
-        region_id: 1,
+        region_id: 2,
         region_epoch: Some(RegionEpoch {
             conf_ver: 1,
             version,
@@ -55,6 +55,14 @@ fn context(version: u64) -> Option<Context> {
         }),
         api_version: ApiVersion::V2.into(),
         ..Context::default()
+    })
+}
+
+/// Returns the context for the first region, before a test has set another region.
+fn unsplit() -> Option<Context> {
+    context(1).map(|context| Context {
+        region_id: 1,
+        ..context
     })
 }
 
@@ -174,8 +182,7 @@ async fn about(service: &KvService, mode: char, context: Option<Context>, name: 
     }
 }
 
-async fn service(world: &World) -> KvService {
-    world.store.api.learn(&world.store).await.unwrap();
+fn service(world: &World) -> KvService {
     KvService::new(Arc::clone(&world.store))
 }
 
@@ -195,7 +202,7 @@ fn assert_outside(told: Answers) {
 #[tokio::test(flavor = "multi_thread")]
 async fn every_request_with_an_old_epoch_gets_the_current_region() {
     let world = World::new();
-    let service = service(&world).await;
+    let service = service(&world);
     for mode in ['x', 'r'] {
         world.set_region(region(mode, 7));
         let mut told = about(&service, mode, context(6), KEYS[1]).await;
@@ -215,7 +222,7 @@ async fn every_request_with_an_old_epoch_gets_the_current_region() {
 #[tokio::test(flavor = "multi_thread")]
 async fn keys_outside_the_region_are_refused() {
     let world = World::new();
-    let service = service(&world).await;
+    let service = service(&world);
     for mode in ['x', 'r'] {
         world.set_region(region(mode, 2));
         for name in ["b", KEYS[2], KEYS[3]] {
@@ -248,14 +255,13 @@ async fn keys_outside_the_region_are_refused() {
 #[tokio::test(flavor = "multi_thread")]
 async fn scan_beyond_the_region_returns_only_keys_of_the_region() {
     let world = World::new();
-    let service = service(&world).await;
-    let whole = || context(world.epoch().version);
+    let service = service(&world);
     let pairs = ["b", "c", "d", "e"].map(|name| pb::KvPair {
         key: key('r', name),
         ..pb::KvPair::default()
     });
     let put = service.raw_batch_put(Request::new(pb::RawBatchPutRequest {
-        context: whole(),
+        context: unsplit(),
         pairs: pairs.into(),
         ..pb::RawBatchPutRequest::default()
     }));
@@ -285,10 +291,10 @@ async fn scan_beyond_the_region_returns_only_keys_of_the_region() {
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_errors_and_unknown_outcomes_are_counted() {
     let world = World::new();
-    let service = service(&world).await;
+    let service = service(&world);
     let put = async || {
         let put = service.raw_put(Request::new(pb::RawPutRequest {
-            context: context(world.epoch().version),
+            context: unsplit(),
             key: key('r', "k"),
             ..pb::RawPutRequest::default()
         }));
@@ -316,7 +322,6 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
     let world = World::new();
     let store = &world.store;
     world.set_region(region('r', 1));
-    store.api.learn(store).await.unwrap();
     let set_clock = |ms| {
         let mut standing = store.standing();
         standing.clock = Some(TikvClock {

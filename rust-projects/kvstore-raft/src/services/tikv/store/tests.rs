@@ -170,6 +170,7 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
     }
     let epoch = world.epoch();
     let acquire = |start_ts| Acquire {
+        accepts_up_to: Timestamp::ZERO,
         keys: vec![key()],
         must_be_new: false,
         only_if_exists: false,
@@ -185,14 +186,16 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
         for_update_ts: start_ts,
     };
     let deadline = Instant::now() + Duration::from_secs(60);
-    let first = world.store.acquire(acquire(starts[0]), epoch, deadline);
+    let first = world
+        .store
+        .acquire(acquire(starts[0]), false, epoch, deadline);
     first.await.unwrap();
     let (sender, mut granted) = mpsc::unbounded_channel();
     for (waiting, at) in [4, 1, 5, 3, 2].into_iter().enumerate() {
         let (store, sender, start_ts) = (Arc::clone(&world.store), sender.clone(), starts[at]);
         let acquire = acquire(start_ts);
         tokio::spawn(async move {
-            let locked = store.acquire(acquire, epoch, deadline).await;
+            let locked = store.acquire(acquire, false, epoch, deadline).await;
             locked.unwrap();
             sender.send(start_ts).unwrap();
         });
@@ -204,7 +207,7 @@ async fn lock_waiters_are_served_in_order_of_start_timestamp() {
     let mut gone = Box::pin(
         world
             .store
-            .acquire(acquire(starts[0].next()), epoch, deadline),
+            .acquire(acquire(starts[0].next()), false, epoch, deadline),
     );
     while world.store.state().waiters.len() <= 5 {
         let once = poll_fn(|context| Poll::Ready(gone.as_mut().poll(context).is_pending()));

@@ -5,10 +5,9 @@ use tonic::Code;
 use super::*;
 use crate::services::tikv::{resolving, transactional};
 
-async fn world() -> World {
+fn world() -> World {
     let world = World::new();
     world.set_region(region('x', 1));
-    world.store.api.learn(&world.store).await.unwrap();
     world
 }
 
@@ -28,7 +27,7 @@ async fn prewrite(world: &World, secondaries: Vec<Bytes>) -> pb::PrewriteRequest
 
 #[tokio::test]
 async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
-    let world = world().await;
+    let world = world();
     let (short, long) = (key('x', "d2"), Bytes::from(vec![b'x'; 8193]));
     let mut repeated = prewrite(&world, vec![]).await;
     repeated.mutations.extend(repeated.mutations.clone());
@@ -60,7 +59,7 @@ async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
 
 #[tokio::test]
 async fn lock_that_names_a_key_outside_the_region_is_refused() {
-    let world = world().await;
+    let world = world();
     let mut far_primary = prewrite(&world, vec![]).await;
     far_primary.primary_lock = key('x', "z");
     for request in [far_primary, prewrite(&world, vec![key('x', "z")]).await] {
@@ -71,7 +70,7 @@ async fn lock_that_names_a_key_outside_the_region_is_refused() {
 
 #[tokio::test]
 async fn locks_that_name_each_other_as_primary_are_rolled_back() {
-    let world = world().await;
+    let world = world();
     let (first, second) = (key('x', "d"), key('x', "d2"));
     let usual = prewrite(&world, vec![]).await;
     for (key, primary) in [(&first, &second), (&second, &first)] {
@@ -99,7 +98,7 @@ async fn locks_that_name_each_other_as_primary_are_rolled_back() {
 
 #[tokio::test]
 async fn lock_is_resolved_although_its_primary_was_committed_too_early() {
-    let world = world().await;
+    let world = world();
     let mut request = prewrite(&world, vec![]).await;
     request.use_async_commit = false;
     let (start_version, commit_version) = (request.start_version, world.timestamp().await.0);
@@ -127,7 +126,7 @@ async fn lock_is_resolved_although_its_primary_was_committed_too_early() {
 
 #[tokio::test]
 async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
-    let world = world().await;
+    let world = world();
     let request = prewrite(&world, vec![key('x', "d2"); 10_000]).await;
     let lock_ts = request.start_version;
     transactional::prewrite(&world.store, request)
@@ -153,7 +152,7 @@ async fn secondary_keys_are_listed_in_status_replies_but_not_in_reads() {
 
 #[tokio::test]
 async fn resolving_keys_for_several_transactions_is_refused() {
-    let world = world().await;
+    let world = world();
     let info = |txn| pb::TxnInfo {
         txn,
         ..Default::default()
@@ -170,7 +169,7 @@ async fn resolving_keys_for_several_transactions_is_refused() {
 
 #[tokio::test]
 async fn list_of_locks_must_fit_into_a_reply() {
-    let world = world().await;
+    let world = world();
     let mut request = prewrite(&world, vec![]).await;
     request.primary_lock = key('x', &"d".repeat(8188));
     let keys = (0..600).map(|i| key('x', &format!("d{i}")));
@@ -184,13 +183,13 @@ async fn list_of_locks_must_fit_into_a_reply() {
         max_version: u64::MAX,
         ..Default::default()
     });
-    let refused = service(&world).await.kv_scan_lock(scan).await.map(drop);
+    let refused = service(&world).kv_scan_lock(scan).await.map(drop);
     assert_eq!(refused.unwrap_err().code(), Code::OutOfRange);
 }
 
 #[tokio::test]
 async fn raw_requests_have_a_limit_on_the_values_that_they_read() {
-    let world = world().await;
+    let world = world();
     world.set_region(region('r', 1));
     let put = pb::RawPutRequest {
         context: context(1),
@@ -225,7 +224,7 @@ fn long_bounds_of_a_range_are_shortened() {
 
 #[tokio::test]
 async fn changes_with_a_timestamp_in_the_future_are_refused() {
-    let world = world().await;
+    let world = world();
     let (store, future) = (&world.store, world.timestamp().await.0 + (3_600_000 << 18));
     let mut late = prewrite(&world, vec![]).await;
     late.min_commit_ts = future;
@@ -260,7 +259,7 @@ async fn changes_with_a_timestamp_in_the_future_are_refused() {
 
 #[tokio::test]
 async fn async_primary_with_a_two_phase_secondary_is_rolled_back() {
-    let world = world().await;
+    let world = world();
     let primary = prewrite(&world, vec![key('x', "d2")]).await;
     let lock_ts = primary.start_version;
     let secondary = pb::PrewriteRequest {
@@ -286,7 +285,7 @@ async fn async_primary_with_a_two_phase_secondary_is_rolled_back() {
 
 #[tokio::test]
 async fn repeated_key_is_checked_only_once() {
-    let world = world().await;
+    let world = world();
     let request = prewrite(&world, vec![]).await;
     let check = pb::CheckSecondaryLocksRequest {
         context: context(1),
@@ -302,7 +301,7 @@ async fn repeated_key_is_checked_only_once() {
 
 #[tokio::test]
 async fn clients_share_a_limit_on_requests_that_resolve_locks() {
-    let world = world().await;
+    let world = world();
     let (store, request) = (&world.store, prewrite(&world, vec![]).await);
     let check = pb::CheckTxnStatusRequest {
         context: context(1),
@@ -335,7 +334,7 @@ async fn clients_share_a_limit_on_requests_that_resolve_locks() {
 
 #[tokio::test]
 async fn garbage_collection_does_not_wait_for_resolving_clients() {
-    let world = world().await;
+    let world = world();
     let (store, request) = (&world.store, prewrite(&world, vec![]).await);
     transactional::prewrite(store, request).await.unwrap();
     let free = store.resolving.available_permits();
@@ -357,7 +356,7 @@ fn status(lock_ts: u64) -> pb::CheckTxnStatusRequest {
 
 #[tokio::test]
 async fn no_request_gives_a_lock_an_endless_lifetime() {
-    let world = world().await;
+    let world = world();
     let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
     let start_version = request.start_version;
     let assert_limited = async || {
@@ -392,7 +391,7 @@ async fn no_request_gives_a_lock_an_endless_lifetime() {
 #[tokio::test]
 async fn old_transaction_can_extend_its_lock() {
     const DAY_MS: u64 = 86_400_000;
-    let world = world().await;
+    let world = world();
     let mut request = prewrite(&world, vec![]).await;
     request.start_version -= DAY_MS << 18;
     request.lock_ttl = DAY_MS + 20_000;
@@ -405,7 +404,7 @@ async fn old_transaction_can_extend_its_lock() {
 #[tokio::test]
 async fn commit_in_the_future_rolls_back_only_a_two_phase_commit() {
     for use_async_commit in [false, true] {
-        let world = world().await;
+        let world = world();
         let (store, mut request) = (&world.store, prewrite(&world, vec![]).await);
         request.use_async_commit = use_async_commit;
         let start_version = request.start_version;
@@ -424,7 +423,7 @@ async fn commit_in_the_future_rolls_back_only_a_two_phase_commit() {
 
 #[tokio::test]
 async fn client_cannot_force_the_rollback_of_a_complete_async_commit() {
-    let world = world().await;
+    let world = world();
     let (store, mut request) = (&world.store, prewrite(&world, vec![key('x', "d2")]).await);
     request.mutations.extend(mutation(&key('x', "d2")));
     let check = pb::CheckTxnStatusRequest {
@@ -439,7 +438,7 @@ async fn client_cannot_force_the_rollback_of_a_complete_async_commit() {
 
 #[tokio::test]
 async fn pairs_with_different_ttls_are_written_in_one_entry() {
-    let world = world().await;
+    let world = world();
     world.set_region(region('r', 1));
     let keys = ["c", "d"].map(|name| key('r', name));
     let pair = |key| pb::KvPair {
@@ -469,7 +468,7 @@ async fn pairs_with_different_ttls_are_written_in_one_entry() {
 #[tokio::test]
 async fn requests_with_very_long_lists_are_refused() {
     const MANY: usize = 100_001;
-    let world = world().await;
+    let world = world();
     let store = &world.store;
     let unlock = pb::PessimisticRollbackRequest {
         context: context(1),
@@ -510,7 +509,7 @@ async fn scan_stops_when_its_keys_no_longer_fit_into_a_reply() {
     use percolator::{Timestamp, Write, WriteKind, write_key};
     use storage::Engine;
 
-    let world = world().await;
+    let world = world();
     let engine = &world.node.engine;
     let put = Write::new(WriteKind::Put, Timestamp(1), Some("v".into())).encode();
     for i in 0..600 {
@@ -535,11 +534,11 @@ async fn scan_stops_when_its_keys_no_longer_fit_into_a_reply() {
 async fn decoded_keys_share_no_memory_with_their_message() {
     use proto::tikv::tikvpb::{tikv_client::TikvClient, tikv_server::TikvServer};
 
-    let world = world().await;
+    let world = world();
     let request = prewrite(&world, vec![]).await;
     let status = status(request.start_version);
     // Clients and servers use the same codec.
-    let mut client = TikvClient::new(TikvServer::new(service(&world).await));
+    let mut client = TikvClient::new(TikvServer::new(service(&world)));
     client.kv_prewrite(request).await.unwrap();
     let reply = client.kv_check_txn_status(status).await.unwrap();
     let lock = reply.into_inner().lock_info.unwrap();

@@ -1,0 +1,97 @@
+//! Tests of `kvs-admin copy` between directories, the Redis port of a node, and namespaces of its TiKV keys.
+
+use std::process::{Command, Output, Stdio};
+
+use commands::keyspace;
+use storage::kvs::{LogEngine, Options};
+use storage::{Batch, Engine, Reader};
+use storage_tikv::TikvEngine;
+use test_support::{ask, free_addrs, stderr, stdout, until};
+use wire::Reply;
+
+#[derive(clap::Parser)]
+struct Node {
+    #[command(flatten)]
+    config: kvstore_raft::Config,
+}
+
+fn copy(from: &str, to: &str) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_kvs-admin"));
+    command.args(["copy", "--json", "--from", from, "--to", to]);
+    command
+}
+
+fn report(output: &Output) -> serde_json::Value {
+    serde_json::from_str(&stdout(output)).unwrap_or_else(|_| panic!("{}", stderr(output)))
+}
+
+#[test]
+fn copy_visits_all_kinds_of_places_and_resumes() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let [addr, peer_addr] = free_addrs(1)[0];
+    let arguments = format!(
+        "node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={}",
+        path("node")
+    );
+    let Node { config } = clap::Parser::parse_from(arguments.split(' '));
+    let runtime = kvstore_raft::runtime().unwrap();
+    runtime.spawn(kvstore_raft::run(config, std::future::pending()));
+    let mut batch = Batch::new();
+    for number in 0..8000 {
+        keyspace::set(&mut batch, format!("k{number}").as_bytes(), b"value", None);
+    }
+    keyspace::set(&mut batch, b"large", &vec![7; 200_000], Some(1 << 42));
+    keyspace::set(&mut batch, b"expired", b"", Some(1));
+    LogEngine::open(dir.path().join("first").as_path(), Options::small())
+        .unwrap()
+        .write(&batch)
+        .unwrap();
+    ask(addr.port(), &["DBSIZE"]);
+
+    let (redis, tikv) = (
+        format!("redis://{addr}"),
+        format!("tikv://{peer_addr}/shop"),
+    );
+    assert_eq!(
+        report(&copy(&path("first"), &redis).output().unwrap())["keys"],
+        8001
+    );
+    assert_eq!(
+        ask(addr.port(), &["PEXPIRETIME", "large"]),
+        Reply::Integer(1 << 42)
+    );
+    let mut client = test_support::connect(addr.port());
+    test_support::call(&mut client, &["SELECT", "3"]);
+    test_support::call(&mut client, &["SET", "other", ""]);
+
+    // Kill the copy after its first batch. If it is already complete by then, the next one must refuse the target.
+    let engine = TikvEngine::connect(&tikv.parse().unwrap()).unwrap();
+    let mut killed = copy(&redis, &tikv).stdout(Stdio::null()).spawn().unwrap();
+    until("a batch is written", || engine.get(b"rk0").unwrap());
+    killed.kill().unwrap();
+    killed.wait().unwrap();
+    if engine.contains(b"rkeyproof:copy").unwrap() {
+        assert!(stderr(&copy(&path("first"), &tikv).output().unwrap()).contains("unfinished copy"));
+        assert_eq!(
+            report(&copy(&redis, &tikv).output().unwrap())["was_resumed"],
+            true
+        );
+    }
+    assert!(stderr(&copy(&redis, &tikv).output().unwrap()).contains("already contains keys"));
+
+    let before = engine.view().unwrap().timestamp();
+    engine.put(b"rlater", b"\0").unwrap();
+    let last = report(
+        &copy(&tikv, &path("last"))
+            .arg(format!("--at={before}"))
+            .output()
+            .unwrap(),
+    );
+    let direct = report(&copy(&redis, &path("direct")).output().unwrap());
+    assert_eq!(
+        (&last["keys"], &last["ranges"]),
+        (&8002.into(), &direct["ranges"])
+    );
+    runtime.shutdown_background();
+}

@@ -1,0 +1,218 @@
+//! `kvs-server --store tikv://...`: a server without data of its own. Each command runs in a transaction of a TiKV cluster, so any number of
+//! servers can serve the same data.
+//!
+//! ```text
+//!   handler: requests of a connection --> queues: by region and key --> transaction: all waiting commands at one timestamp --> commit
+//!                                                                            '--> reader: fetches keys, and remembers them for the locks
+//! ```
+
+mod handler;
+mod queues;
+mod reader;
+mod transaction;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use commands::clock::StoreTime;
+use commands::{Connections, ServerInfo, keyspace};
+use resp_server::prometheus::Counter;
+use resp_server::{Clients, REDIS_VERSION};
+use storage::{Batch, Engine, Limits};
+use storage_tikv::{Address, Changes, Options, TikvEngine, Timestamp};
+use tokio::net::TcpSocket;
+
+use super::{Config, ServerError, TASKS_TIMEOUT};
+use handler::RemoteHandler;
+use queues::Queues;
+use reader::TransactionReader;
+
+/// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a dead server's locks.
+const PATIENCE: Duration = Duration::from_secs(5);
+/// Maximum size of a reply, in bytes.
+const MAX_REPLY_BYTES: usize = 64 << 20;
+/// Pause between two searches for expired keys.
+const EXPIRE_PAUSE: Duration = Duration::from_secs(1);
+/// Maximum number of expired keys that one transaction removes.
+const EXPIRE_KEYS: usize = 256;
+/// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
+const GC_AGE: Duration = Duration::from_secs(600);
+
+/// The state shared by all connections.
+struct Server {
+    engine: TikvEngine,
+    clients: Arc<Clients>,
+    clock: Option<fn(u64) -> u64>,
+    limits: Limits,
+    max_reply_bytes: usize,
+    local: commands::LocalState,
+    queues: Queues,
+    /// Number of transactions that were started, including those that only read and those that were repeated.
+    attempts: Counter,
+    /// Number of transactions that have ended.
+    transactions: Counter,
+    unknown_outcomes: Counter,
+    expired_keys: Counter,
+}
+
+/// Serves the namespace at `address` until SIGTERM or Ctrl-C.
+pub(super) fn run(
+    config: &Config,
+    address: &Address,
+    socket: TcpSocket,
+) -> Result<(), ServerError> {
+    let options = Options {
+        patience: PATIENCE,
+        ..Options::default()
+    };
+    let engine = TikvEngine::connect_with(address, &options)?;
+    if config.collects_garbage {
+        spawn_loop(engine.clone(), GC_AGE, |engine| {
+            engine.collect_garbage(GC_AGE).map_err(Into::into)
+        })?;
+    } else {
+        tracing::info!(
+            "old versions stay in the cluster unless one server runs with --store-gc, or another program collects them"
+        );
+    }
+    let runtime = super::runtime(config.threads).map_err(ServerError::Start)?;
+    let served = runtime.block_on(async {
+        let stop = resp_server::stop_signal().map_err(ServerError::Start)?;
+        let (listener, addr) = super::listen(socket, config.addr, "--addr")?;
+        let server = Arc::new(Server::new(engine, config, addr.port()));
+        if server.clock.is_none() {
+            spawn_loop(Arc::clone(&server), EXPIRE_PAUSE, |server| {
+                server.remove_expired_keys()
+            })?;
+        }
+        tracing::info!(version = env!("CARGO_PKG_VERSION"), %addr, store = %address, "listening");
+        let handler = |client| RemoteHandler::new(client, &server);
+        resp_server::serve(
+            listener,
+            Arc::clone(&server.clients),
+            super::ready_ok,
+            handler,
+            stop,
+        )
+        .await;
+        Ok(())
+    });
+    runtime.shutdown_timeout(TASKS_TIMEOUT);
+    served
+}
+
+/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row.
+fn spawn_loop<T: Send + 'static>(
+    state: T,
+    pause: Duration,
+    work: fn(&T) -> commands::Result<()>,
+) -> Result<(), ServerError> {
+    let repeat = move || {
+        let mut has_failed = false;
+        loop {
+            let result = work(&state);
+            if let (Err(error), false) = (&result, has_failed) {
+                tracing::warn!(%error, "cannot remove expired keys or old versions from the cluster");
+            }
+            has_failed = result.is_err();
+            std::thread::sleep(pause);
+        }
+    };
+    std::thread::Builder::new()
+        .spawn(repeat)
+        .map(drop)
+        .map_err(ServerError::Start)
+}
+
+impl Server {
+    fn new(engine: TikvEngine, config: &Config, port: u16) -> Self {
+        let limits = engine.limits();
+        // The chunks of a value are separate records, so only the size of a transaction limits the value.
+        let value_bytes = config.max_value_bytes.min(limits.batch_bytes / 8 * 7);
+        Self {
+            engine,
+            clock: config.store_clock,
+            clients: Arc::new(Clients::new(config.for_connections(port), Arc::default())),
+            limits: Limits {
+                value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,
+                ..limits
+            },
+            max_reply_bytes: config.max_message_bytes().min(MAX_REPLY_BYTES),
+            local: commands::LocalState::default(),
+            queues: Queues::default(),
+            attempts: Counter::default(),
+            transactions: Counter::default(),
+            unknown_outcomes: Counter::default(),
+            expired_keys: Counter::default(),
+        }
+    }
+
+    /// Returns the time at which a transaction runs. It is the cluster's time, so all servers agree on which keys have expired.
+    fn time_at(&self, timestamp: Timestamp) -> StoreTime {
+        StoreTime::at(
+            self.clock
+                .map_or(timestamp.physical_ms(), |clock| clock(timestamp.0)),
+        )
+    }
+
+    /// Removes expired keys until there are none. Stops after a conflict, so that only one of several servers continues.
+    fn remove_expired_keys(&self) -> commands::Result<()> {
+        loop {
+            let mut is_repeated = false;
+            let swept = self.engine.transact(|view| -> commands::Result<_> {
+                if std::mem::replace(&mut is_repeated, true) {
+                    return Ok(Default::default());
+                }
+                let (reader, mut batch) = (TransactionReader::new(view, []), Batch::new());
+                let now = self.time_at(view.timestamp());
+                let swept = keyspace::expire_due(
+                    &reader,
+                    now,
+                    EXPIRE_KEYS,
+                    keyspace::EXPIRY_STEP_BYTES / 4,
+                    &mut batch,
+                )?;
+                Ok((swept, Changes::of(&batch, &reader)?))
+            })?;
+            self.expired_keys.add(swept.keys as u64);
+            if !swept.has_more {
+                return Ok(());
+            }
+        }
+    }
+}
+
+impl ServerInfo for Server {
+    fn connections(&self) -> &dyn Connections {
+        &*self.clients
+    }
+
+    fn start_backup(&self) -> wire::Reply {
+        wire::Reply::error("ERR this server has no data of its own: use `kvs-admin copy`")
+    }
+
+    fn info(&self, sections: &[String]) -> String {
+        let mut info = self.clients.info(sections);
+        info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
+        info.set("Server", "engine", self.engine.kind());
+        info.set("Server", "store", self.engine.address());
+        info.set("Stats", "expired_keys", self.expired_keys.get());
+        info.set("Stats", "store_transactions", self.transactions.get());
+        info.set("Stats", "store_attempts", self.attempts.get());
+        info.set(
+            "Stats",
+            "store_unknown_outcomes",
+            self.unknown_outcomes.get(),
+        );
+        info.set("Replication", "connected_slaves", 0);
+        info.into_text()
+    }
+
+    fn config(&self) -> Vec<(&'static str, String)> {
+        self.clients.parameters()
+    }
+
+    fn version(&self) -> &'static str {
+        REDIS_VERSION
+    }
+}

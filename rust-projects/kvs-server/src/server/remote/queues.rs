@@ -1,0 +1,118 @@
+//! Lets the tasks that arrive during a transaction wait, and executes them together in the next one.
+//!
+//! A task goes to a queue that depends on its first key. So the writes of one key do not conflict within a server, and the keys of a
+//! transaction usually lie in one region, where it commits in one phase.
+
+use std::collections::{HashMap, VecDeque};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use tokio::sync::oneshot;
+
+use super::Server;
+use super::transaction::{Done, Task, execute};
+
+/// Number of queues for the reads of one region, and also for its writes.
+const QUEUES_PER_REGION: u64 = 2;
+/// Number of tasks at which a transaction takes no further job from its queue.
+const FULL_TASKS: usize = 512;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+struct QueueId {
+    writes: bool,
+    /// `None` for tasks without keys, which may be slow, and for keys whose region is not known yet.
+    region: Option<u64>,
+    number: u64,
+}
+
+/// Consecutive tasks of one client.
+struct Job {
+    tasks: Vec<Arc<Task>>,
+    results: oneshot::Sender<Vec<Done>>,
+}
+
+/// The queues that have a transaction in progress, with their waiting jobs.
+#[derive(Default)]
+pub(super) struct Queues(Mutex<HashMap<QueueId, VecDeque<Job>>>);
+
+impl Queues {
+    fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, VecDeque<Job>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the jobs for the next transaction. Removes the queue if it is empty.
+    fn take(&self, id: QueueId) -> Vec<Job> {
+        let (mut queues, mut jobs, mut tasks) = (self.lock(), Vec::new(), 0);
+        while tasks < FULL_TASKS
+            && let Some(job) = queues.get_mut(&id).and_then(VecDeque::pop_front)
+        {
+            tasks += job.tasks.len();
+            jobs.push(job);
+        }
+        if jobs.is_empty() {
+            queues.remove(&id);
+        }
+        jobs
+    }
+}
+
+/// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their results; `None` if the transaction has panicked.
+pub(super) async fn submit(
+    server: &Arc<Server>,
+    client: u64,
+    tasks: Vec<Arc<Task>>,
+) -> Option<Vec<Done>> {
+    let key = tasks[0].heads().next();
+    let id = QueueId {
+        writes: tasks[0].writes(),
+        region: key.as_ref().and_then(|key| server.engine.known_region(key)),
+        number: key.map_or(client, |key| crc32fast::hash(&key).into()) % QUEUES_PER_REGION,
+    };
+    let (results, receiver) = oneshot::channel();
+    {
+        let mut queues = server.queues.lock();
+        let queue = queues.entry(id).or_insert_with(|| {
+            let server = Arc::clone(server);
+            tokio::task::spawn_blocking(move || serve(&server, id));
+            VecDeque::new()
+        });
+        queue.push_back(Job { tasks, results });
+    }
+    receiver.await.ok()
+}
+
+/// Executes transactions until the queue is empty.
+fn serve(server: &Server, id: QueueId) {
+    loop {
+        let jobs = server.queues.take(id);
+        if jobs.is_empty() {
+            return;
+        }
+        let tasks: Vec<_> = jobs
+            .iter()
+            .flat_map(|job| &job.tasks)
+            .map(Arc::as_ref)
+            .collect();
+        // A panic must not block the queue for ever. It closes the connections of this transaction.
+        let Ok(results) = catch_unwind(AssertUnwindSafe(|| execute(server, &tasks))) else {
+            continue;
+        };
+        let (mut results, mut postponed) = (results.into_iter(), Vec::new());
+        for job in jobs {
+            match results.len() {
+                0 => postponed.push(job),
+                // Sending fails if the client has gone.
+                _ => drop(
+                    job.results
+                        .send(results.by_ref().take(job.tasks.len()).collect()),
+                ),
+            }
+        }
+        if let Some(queue) = server.queues.lock().get_mut(&id) {
+            postponed
+                .into_iter()
+                .rev()
+                .for_each(|job| queue.push_front(job));
+        }
+    }
+}

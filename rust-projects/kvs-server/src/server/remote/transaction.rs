@@ -1,0 +1,315 @@
+//! Executes the commands of several clients in one transaction.
+//!
+//! A transaction that writes also locks the keys that it has only read. Under snapshot isolation alone, two transactions could each miss
+//! the write of the other one.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use commands::clock::StoreTime;
+use commands::{Command, CommandKind, Context, Database, Overlay, Scripts, keyspace};
+use scripting::Interpreter;
+use storage::{Batch, Error, Reader};
+use storage_tikv::{Changes, Timestamp, View};
+use wire::Reply;
+
+use super::reader::TransactionReader;
+use super::{GC_AGE, Server};
+
+/// Number of keys, and size of the changes and replies in bytes, at which a transaction takes no further task.
+const FULL_KEYS: usize = 1024;
+const FULL_BYTES: usize = 1 << 20;
+
+thread_local! {
+    static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
+}
+
+/// The keys that a client watches, as the engine keys of their heads, each with the timestamp of its WATCH.
+pub(super) type Watched = BTreeMap<Bytes, Timestamp>;
+
+/// Work that takes effect as a whole: one command, or the commands of EXEC.
+pub(super) struct Task {
+    pub(super) database: Database,
+    pub(super) requests: Vec<Vec<Bytes>>,
+    /// The watched keys for EXEC; `None` for a single command.
+    pub(super) watched: Option<Watched>,
+}
+
+impl Task {
+    pub(super) fn single(database: Database, args: Vec<Bytes>) -> Self {
+        Self {
+            database,
+            requests: vec![args],
+            watched: None,
+        }
+    }
+
+    pub(super) fn commands(&self) -> impl Iterator<Item = Command<'_>> {
+        self.requests.iter().flat_map(|args| Command::parse(args))
+    }
+
+    pub(super) fn writes(&self) -> bool {
+        self.commands().any(|command| command.is_write())
+    }
+
+    /// Returns the engine keys of the heads that the task will probably read.
+    pub(super) fn heads(&self) -> impl Iterator<Item = Bytes> {
+        let of_scripts = self
+            .requests
+            .iter()
+            .filter(|args| is_eval(args))
+            .flat_map(|args| {
+                let count = str::from_utf8(&args[2])
+                    .ok()
+                    .and_then(|text| text.parse().ok());
+                args[3..].iter().take(count.unwrap_or(0))
+            });
+        let keys = self
+            .commands()
+            .flat_map(|command| command.keys())
+            .chain(of_scripts);
+        let watched = self
+            .watched
+            .iter()
+            .flat_map(|watched| watched.keys().cloned());
+        watched.chain(keys.map(|key| self.database.value_key(key)))
+    }
+}
+
+fn is_eval(args: &[Bytes]) -> bool {
+    Command::parse(args).is_ok_and(|command| command.name().starts_with("EVAL"))
+}
+
+/// The result of a task.
+pub(super) struct Done {
+    pub(super) reply: Reply,
+    /// The timestamp at which the task has read; `None` if it has failed.
+    pub(super) at: Option<Timestamp>,
+    /// True if the task has changed nothing, because it is too large for one transaction.
+    pub(super) is_too_large: bool,
+}
+
+impl Done {
+    fn failed(error: &commands::Error) -> Self {
+        let commands::Error::Storage(cause) = error else {
+            return Self {
+                reply: error.to_reply(),
+                at: None,
+                is_too_large: false,
+            };
+        };
+        let reply = match cause {
+            Error::Unreachable { cause, .. } => Reply::error(format!(
+                "CLUSTERDOWN the store does not answer ({cause}); nothing was changed"
+            )),
+            Error::Contended { .. } => Reply::error(
+                "BUSY other servers keep writing the same keys; nothing was changed, try again",
+            ),
+            Error::Undetermined { cause, .. } => Reply::error(format!(
+                "UNKNOWN outcome: the store stopped answering during the commit ({cause}); read the keys before you try again"
+            )),
+            _ => error.to_reply(),
+        };
+        Self {
+            reply,
+            at: None,
+            is_too_large: matches!(
+                cause,
+                Error::TooManyKeys { .. } | Error::BatchTooLarge { .. }
+            ),
+        }
+    }
+}
+
+/// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results.
+pub(super) fn execute(server: &Server, tasks: &[&Task]) -> Vec<Done> {
+    let mut count = tasks.len();
+    let result = server.engine.transact(|view| {
+        server.attempts.add(1);
+        let reader = TransactionReader::new(
+            view,
+            tasks
+                .iter()
+                .flat_map(|task| task.heads())
+                .take(64 * FULL_KEYS),
+        );
+        let mut transaction = Transaction {
+            server,
+            view,
+            reader: &reader,
+            overlay: Overlay::new(&reader),
+            changes: Changes::default(),
+            bytes: 0,
+        };
+        let mut results = Vec::new();
+        for task in tasks {
+            results.push(match transaction.add(task) {
+                Ok(reply) => Done {
+                    reply,
+                    at: Some(view.timestamp()),
+                    is_too_large: false,
+                },
+                // The other tasks would wait as long again, one after the other.
+                Err(
+                    error @ commands::Error::Storage(
+                        Error::Unreachable { .. } | Error::Contended { .. },
+                    ),
+                ) => {
+                    return Err(error);
+                }
+                Err(error) => Done::failed(&error),
+            });
+            if transaction.is_full() {
+                break;
+            }
+        }
+        count = results.len();
+        Ok((results, transaction.changes))
+    });
+    server.transactions.add(1);
+    result.unwrap_or_else(|error| {
+        let is_unknown = matches!(error, commands::Error::Storage(Error::Undetermined { .. }));
+        server.unknown_outcomes.add(is_unknown.into());
+        (0..count).map(|_| Done::failed(&error)).collect()
+    })
+}
+
+/// Returns the context for commands that read from `reader`.
+pub(super) fn context<'a>(
+    server: &'a Server,
+    reader: &'a dyn Reader,
+    now: StoreTime,
+) -> Context<'a> {
+    Context {
+        reader,
+        version: commands::Version::LATEST,
+        now,
+        limits: server.limits,
+        scripts: None,
+        max_reply_bytes: server.max_reply_bytes,
+        is_full: false,
+        database: Database::default(),
+        local: &server.local,
+    }
+}
+
+struct Transaction<'a> {
+    server: &'a Server,
+    view: &'a View,
+    reader: &'a TransactionReader<'a>,
+    /// The data with the changes of the tasks so far.
+    overlay: Overlay<'a>,
+    changes: Changes,
+    /// Size of the changes and replies so far.
+    bytes: usize,
+}
+
+impl Transaction<'_> {
+    fn now(&self) -> StoreTime {
+        self.server.time_at(self.view.timestamp())
+    }
+
+    fn is_full(&self) -> bool {
+        self.bytes >= FULL_BYTES
+            || self.changes.writes.len() + self.changes.locks.len() >= FULL_KEYS
+    }
+
+    /// Executes a task, and adds its changes. After an error, the transaction is unchanged.
+    fn add(&mut self, task: &Task) -> commands::Result<Reply> {
+        let result = SCRIPTS.with(|scripts| {
+            let result = self.run(task, scripts);
+            scripts.end_request();
+            result
+        });
+        let locks = self.reader.take_heads();
+        let (reply, batch) = result?;
+        let changes = Changes {
+            locks,
+            ..Changes::of(&batch, &self.overlay)?
+        };
+        if task.writes() {
+            changes.check()?;
+        }
+        self.bytes +=
+            batch.ops().iter().map(keyspace::op_bytes).sum::<usize>() + reply.memory_bytes();
+        self.overlay.apply(batch.ops());
+        self.changes.writes.extend(changes.writes);
+        self.changes.locks.extend(changes.locks);
+        Ok(reply)
+    }
+
+    fn run(&self, task: &Task, scripts: &Interpreter) -> commands::Result<(Reply, Batch)> {
+        if let Some(watched) = &task.watched
+            && !self.are_unchanged(watched)?
+        {
+            return Ok((Reply::NullArray, Batch::new()));
+        }
+        let (mut overlay, mut batch, mut database) =
+            (Overlay::new(&self.overlay), Batch::new(), task.database);
+        let (mut replies, mut replied_bytes, mut changed_bytes) = (Vec::new(), 0, 0);
+        for command in task.commands() {
+            let context = Context {
+                scripts: Some(scripts),
+                database,
+                ..context(self.server, &overlay, self.now())
+            };
+            let before = batch.len();
+            let reply = match command.flow() {
+                // The handler executes these commands after the commit.
+                CommandKind::Connection => Reply::OK,
+                _ => commands::execute(&command, &context, &mut batch)?,
+            };
+            database = command.database_after(&context);
+            replied_bytes += reply.memory_bytes();
+            changed_bytes += batch.ops()[before..]
+                .iter()
+                .map(keyspace::op_bytes)
+                .sum::<usize>();
+            if task.watched.is_none() {
+                return Ok((reply, batch));
+            } else if replied_bytes > self.server.max_reply_bytes
+                || changed_bytes > self.server.limits.batch_bytes
+            {
+                let refusal = "ERR the changes or replies of the transaction are too large; nothing was done, send fewer commands at a time";
+                return Ok((Reply::error(refusal), Batch::new()));
+            }
+            overlay.apply(&batch.ops()[before..]);
+            replies.push(reply);
+        }
+        Ok((Reply::Array(replies), batch))
+    }
+
+    /// Returns true if none of the keys was written, or has expired, since its WATCH.
+    fn are_unchanged(&self, watched: &Watched) -> commands::Result<bool> {
+        let mut by_time = BTreeMap::<_, Vec<&[u8]>>::new();
+        for (key, &since) in watched {
+            // This read also waits for the commits below the timestamp of this transaction, and adds the key to its locks.
+            let expiry = self
+                .overlay
+                .get(key)?
+                .and_then(|head| keyspace::expiry_in(key, &head));
+            let has_expired =
+                |at| self.now().has_passed(at) && !self.server.time_at(since).has_passed(at);
+            // Garbage collection may have removed the record of an older deletion.
+            let is_too_old = self
+                .view
+                .timestamp()
+                .physical_ms()
+                .saturating_sub(since.physical_ms())
+                > GC_AGE.as_millis() as u64;
+            if is_too_old
+                || self.changes.writes.contains_key(key)
+                || expiry.is_some_and(has_expired)
+            {
+                return Ok(false);
+            }
+            by_time.entry(since).or_default().push(key);
+        }
+        for (since, keys) in by_time {
+            if !self.view.are_unchanged(&keys, since)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}

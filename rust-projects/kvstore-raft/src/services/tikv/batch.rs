@@ -1,0 +1,192 @@
+//! `BatchCommands`: a stream in which TiKV's Go client sends most of its requests. Each request has an id, and the replies may come in any
+//! order.
+
+use bytes::Bytes;
+use prost::Message;
+use proto::tikv::tikvpb::{BatchCommandsRequest, BatchCommandsResponse};
+use proto::tikv::{errorpb, kvrpcpb};
+use tokio::sync::mpsc;
+use tokio::task::{JoinError, JoinSet};
+use tokio_stream::wrappers::ReceiverStream;
+use tonic::{Code, Request, Status, Streaming};
+
+use crate::base::request_memory::{self, Dispatcher};
+
+/// Maximum number of requests of one stream that are in progress or whose replies are not sent yet. Further requests wait.
+const MAX_RUNNING: usize = 1024;
+/// Size in bytes at which no further reply is added to a message.
+const MESSAGE_BYTES: usize = 64 << 10;
+
+const COPROCESSOR: usize = 22;
+
+/// The replies of one stream.
+pub(super) type Responses = ReceiverStream<Result<BatchCommandsResponse, Status>>;
+
+/// Returns the method for the field number of a request (kvproto, `tikvpb.BatchCommandsRequest.Request`).
+fn method(field: usize) -> Option<&'static str> {
+    Some(match field {
+        1 => "/tikvpb.Tikv/KvGet",
+        2 => "/tikvpb.Tikv/KvScan",
+        3 => "/tikvpb.Tikv/KvPrewrite",
+        4 => "/tikvpb.Tikv/KvCommit",
+        6 => "/tikvpb.Tikv/KvCleanup",
+        7 => "/tikvpb.Tikv/KvBatchGet",
+        8 => "/tikvpb.Tikv/KvBatchRollback",
+        9 => "/tikvpb.Tikv/KvScanLock",
+        10 => "/tikvpb.Tikv/KvResolveLock",
+        11 => "/tikvpb.Tikv/KvGC",
+        12 => "/tikvpb.Tikv/KvDeleteRange",
+        13 => "/tikvpb.Tikv/RawGet",
+        14 => "/tikvpb.Tikv/RawBatchGet",
+        15 => "/tikvpb.Tikv/RawPut",
+        16 => "/tikvpb.Tikv/RawBatchPut",
+        17 => "/tikvpb.Tikv/RawDelete",
+        18 => "/tikvpb.Tikv/RawBatchDelete",
+        19 => "/tikvpb.Tikv/RawScan",
+        20 => "/tikvpb.Tikv/RawDeleteRange",
+        21 => "/tikvpb.Tikv/RawBatchScan",
+        COPROCESSOR => "/tikvpb.Tikv/Coprocessor",
+        23 => "/tikvpb.Tikv/KvPessimisticLock",
+        24 => "/tikvpb.Tikv/KVPessimisticRollback",
+        25 => "/tikvpb.Tikv/KvCheckTxnStatus",
+        26 => "/tikvpb.Tikv/KvTxnHeartBeat",
+        33 => "/tikvpb.Tikv/KvCheckSecondaryLocks",
+        _ => return None,
+    })
+}
+
+/// Starts to execute the requests of a stream, and returns their replies.
+pub(super) fn serve(
+    request: Request<Streaming<BatchCommandsRequest>>,
+) -> Result<Responses, Status> {
+    let dispatcher = request.extensions().get::<Dispatcher>().cloned();
+    let dispatcher =
+        dispatcher.ok_or_else(|| Status::permission_denied("BatchCommands is only for clients"))?;
+    let (sender, receiver) = mpsc::channel(1);
+    tokio::spawn(async move {
+        let result = tokio::select! {
+            result = answer_all(&dispatcher, request.into_inner(), &sender) => result,
+            () = sender.closed() => Ok(()),
+        };
+        if let Err(status) = result {
+            // Sending fails only if the client has gone.
+            let _ = sender.send(Err(status)).await;
+        }
+    });
+    Ok(ReceiverStream::new(receiver))
+}
+
+/// The reply to one request.
+struct Reply {
+    id: u64,
+    field: usize,
+    message: Bytes,
+}
+
+/// Executes requests until the client ends the stream. Each request has a task, so that it releases its latches even if the client does not read.
+async fn answer_all(
+    dispatcher: &Dispatcher,
+    mut messages: Streaming<BatchCommandsRequest>,
+    sender: &mpsc::Sender<Result<BatchCommandsResponse, Status>>,
+) -> Result<(), Status> {
+    let mut running = JoinSet::new();
+    let mut waiting = Vec::new().into_iter().zip(Vec::<Bytes>::new());
+    let mut is_open = true;
+    while is_open || !running.is_empty() {
+        for (id, request) in waiting.by_ref().take(MAX_RUNNING - running.len()) {
+            running.spawn(answer(dispatcher, id, &request)?);
+        }
+        tokio::select! {
+            message = messages.message(), if is_open && running.len() < MAX_RUNNING => match message? {
+                Some(message) => waiting = message.request_ids.into_iter().zip(message.requests),
+                None => is_open = false,
+            },
+            Some(first) = running.join_next() => {
+                let Ok(room) = sender.reserve().await else { break };
+                room.send(Ok(collect(first, &mut running)?));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns a future that executes one request.
+fn answer(
+    dispatcher: &Dispatcher,
+    id: u64,
+    request: &[u8],
+) -> Result<impl Future<Output = Reply> + use<>, Status> {
+    let (field, message) = request_memory::fields(request).next().unwrap_or_default();
+    if !(1..=255).contains(&field) {
+        return Err(Status::invalid_argument(
+            "a request in BatchCommands has no method",
+        ));
+    }
+    let call = method(field).map(|path| dispatcher.call(path, message));
+    Ok(async move {
+        let result = match call {
+            Some(call) => call.await,
+            None => Err(request_memory::unimplemented(&format!(
+                "request {field} of BatchCommands"
+            ))),
+        };
+        let message = result.unwrap_or_else(|status| failure(field, &status));
+        Reply { id, field, message }
+    })
+}
+
+/// Encodes a failure as a reply with a region error, which is field 1 of all replies except the coprocessor's. A stream has no status for
+/// a single request.
+fn failure(field: usize, status: &Status) -> Bytes {
+    if field == COPROCESSOR {
+        let mut other_error = Vec::new();
+        prost::encoding::string::encode(4, &status.message().to_owned(), &mut other_error);
+        return other_error.into();
+    }
+    let is_busy = status.code() == Code::ResourceExhausted;
+    let reply = kvrpcpb::GcResponse {
+        region_error: Some(errorpb::Error {
+            message: status.message().to_owned(),
+            server_is_busy: is_busy.then(errorpb::ServerIsBusy::default),
+            ..errorpb::Error::default()
+        }),
+        error: None,
+    };
+    reply.encode_to_vec().into()
+}
+
+/// A reply in the format of the stream. It keeps the original reply, which counts towards the memory budget.
+struct Counted {
+    encoded: Vec<u8>,
+    _original: Bytes,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.encoded
+    }
+}
+
+/// Returns one message with the reply `first` and other replies that are ready.
+fn collect(
+    first: Result<Reply, JoinError>,
+    running: &mut JoinSet<Reply>,
+) -> Result<BatchCommandsResponse, Status> {
+    let mut response = BatchCommandsResponse::default();
+    let (mut next, mut bytes) = (Some(first), 0);
+    while let Some(reply) = next {
+        let reply = reply.map_err(|error| Status::internal(error.to_string()))?;
+        let mut encoded = Vec::with_capacity(reply.message.len() + 8);
+        prost::encoding::bytes::encode(reply.field as u32, &reply.message, &mut encoded);
+        bytes += encoded.len();
+        response.request_ids.push(reply.id);
+        response.responses.push(Bytes::from_owner(Counted {
+            encoded,
+            _original: reply.message,
+        }));
+        next = (bytes < MESSAGE_BYTES)
+            .then(|| running.try_join_next())
+            .flatten();
+    }
+    Ok(response)
+}
