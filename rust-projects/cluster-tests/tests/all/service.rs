@@ -75,6 +75,8 @@ async fn unsupported_method_returns_unimplemented() {
             &(Code::Unimplemented as i32).to_string(),
             "{method}"
         );
+        let message = response.headers().get("grpc-message").unwrap();
+        assert!(message.to_str().unwrap().contains(method));
     }
 }
 

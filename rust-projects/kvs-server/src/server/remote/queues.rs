@@ -20,7 +20,7 @@ const FULL_TASKS: usize = 512;
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
     writes: bool,
-    /// `None` for tasks without keys, which may be slow, and for keys whose region is not known yet.
+    /// `None` for tasks without keys, which may be slow, for writes of several keys, and for keys whose region is not known yet.
     region: Option<u64>,
     number: u64,
 }
@@ -56,18 +56,31 @@ impl Queues {
     }
 }
 
+fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
+    let (writes, mut keys) = (task.writes(), task.heads());
+    let (region, number) = match (keys.next(), keys.next()) {
+        (None, _) => (None, client % QUEUES_PER_REGION),
+        // Writes of several keys would conflict with each other in different queues.
+        (Some(first), Some(second)) if writes && first != second => (None, QUEUES_PER_REGION),
+        (Some(key), _) => (
+            server.engine.known_region(&key),
+            u64::from(crc32fast::hash(&key)) % QUEUES_PER_REGION,
+        ),
+    };
+    QueueId {
+        writes,
+        region,
+        number,
+    }
+}
+
 /// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their results; `None` if the transaction has panicked.
 pub(super) async fn submit(
     server: &Arc<Server>,
     client: u64,
     tasks: Vec<Arc<Task>>,
 ) -> Option<Vec<Done>> {
-    let key = tasks[0].heads().next();
-    let id = QueueId {
-        writes: tasks[0].writes(),
-        region: key.as_ref().and_then(|key| server.engine.known_region(key)),
-        number: key.map_or(client, |key| crc32fast::hash(&key).into()) % QUEUES_PER_REGION,
-    };
+    let id = queue_of(server, client, &tasks[0]);
     let (results, receiver) = oneshot::channel();
     {
         let mut queues = server.queues.lock();

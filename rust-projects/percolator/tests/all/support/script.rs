@@ -52,9 +52,9 @@ struct Words<'a> {
 }
 
 impl<'a> Words<'a> {
-    const NAMES: [&'static str; 12] = [
+    const NAMES: [&'static str; 14] = [
         "read", "async", "primary", "ttl", "min", "update", "now", "caller", "limit", "bypass",
-        "access", "held",
+        "access", "held", "latest", "accepts",
     ];
 
     fn of(command: &'a str) -> Self {
