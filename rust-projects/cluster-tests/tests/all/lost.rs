@@ -167,3 +167,31 @@ async fn too_long_keys_and_values_are_refused() {
     (1..=3).for_each(|id| cluster.run(id));
     until("they serve again", async || put(&client, "k").await.ok()).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn late_lock_request_does_not_hide_a_newer_commit() {
+    let cluster = Cluster::start(1);
+    let client = cluster.transactions().await;
+    let mut late = Lost::begin(&cluster, &client).await;
+    let mut other = client.begin_optimistic().await.unwrap();
+    other.put("k".to_owned(), "newer").await.unwrap();
+    other.commit().await.unwrap();
+    // With this lifetime, the lock of an earlier copy of the request has expired.
+    let copy = late
+        .store
+        .kv_pessimistic_lock(kvrpcpb::PessimisticLockRequest {
+            context: Some(late.context.clone()),
+            mutations: Lost::mutations(&["k"], Op::PessimisticLock),
+            primary_lock: whole("k"),
+            start_version: late.start_version,
+            for_update_ts: late.start_version,
+            lock_ttl: 0,
+            return_values: true,
+            ..kvrpcpb::PessimisticLockRequest::default()
+        });
+    assert!(
+        copy.await.unwrap().into_inner().errors[0]
+            .conflict
+            .is_some()
+    );
+}

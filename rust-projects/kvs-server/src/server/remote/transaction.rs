@@ -244,6 +244,12 @@ impl Transaction<'_> {
         {
             return Ok((Reply::NullArray, Batch::new()));
         }
+        if task.requests.iter().any(|args| is_eval(args)) {
+            // Wait for the keys now, because the time limit of a script also counts waiting.
+            task.heads()
+                .take(FULL_KEYS)
+                .try_for_each(|key| self.overlay.get(&key).map(drop))?;
+        }
         let (mut overlay, mut batch, mut database) =
             (Overlay::new(&self.overlay), Batch::new(), task.database);
         let (mut replies, mut replied_bytes, mut changed_bytes) = (Vec::new(), 0, 0);

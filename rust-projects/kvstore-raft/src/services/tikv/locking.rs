@@ -90,10 +90,13 @@ impl Store {
                     conflict_commit_ts,
                     ..
                 })) if takes_newest && Instant::now() < deadline => {
-                    // The client must commit above the version that it will read, whether the oracle or this node chooses its timestamp.
-                    if !self.oracle.has_given(term, conflict_commit_ts) {
-                        self.timestamps(&[1]).await?;
+                    // After the lock's lifetime, this may be a late copy of a request whose lock was granted and has expired. Its client has
+                    // read an older value.
+                    let now_ms = self.timestamps(&[1]).await?[0].last().physical_ms();
+                    if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
+                        break (held, term, decided);
                     }
+                    // The client must commit above the version that it will read. The oracle is past it now, and this node must be too.
                     self.state().in_flight.saw(conflict_commit_ts);
                     request.accepts_up_to = conflict_commit_ts;
                 }
