@@ -55,3 +55,34 @@ fn notebook_example_works_with_a_directory_and_a_cluster() {
         assert!(prints("notebook", &["--store", &store, "get", "tuesday"]).is_none());
     }
 }
+
+#[test]
+fn client_faults_example_reproduces_all_three_faults() {
+    use std::io::{BufRead, BufReader};
+    use std::process::Stdio;
+
+    let mut cluster = Cluster::start(1);
+    let address = &cluster.endpoints()[0];
+    cluster.engine("ready");
+    assert!(
+        prints("client-faults", &["no-timeout"])
+            .unwrap()
+            .ends_with("false\n")
+    );
+    assert!(
+        prints("client-faults", &["endless-scan", address])
+            .unwrap()
+            .ends_with("got 3\n")
+    );
+    let mut command = Command::new(example("client-faults"));
+    command
+        .args(["lost-error", address])
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped());
+    let mut child = command.spawn().unwrap();
+    let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+    lines.next().unwrap().unwrap();
+    cluster.kill(1);
+    child.wait().unwrap();
+    assert!(lines.next().unwrap().unwrap().ends_with("got Ok(())"));
+}

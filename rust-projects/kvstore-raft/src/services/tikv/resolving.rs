@@ -273,10 +273,11 @@ async fn finish(
         }
         resolved => resolved?,
     }
-    Ok(match commit_ts {
-        Some(commit_ts) => TxnStatus::Committed(commit_ts),
-        None => TxnStatus::RolledBack(RollbackCause::Expired),
-    })
+    match commit_ts {
+        // Ask again, because a client that has changed to two phases may have committed the primary at another timestamp in the meantime.
+        Some(_) => store.change_unlimited(asked, epoch).await,
+        None => Ok(TxnStatus::RolledBack(RollbackCause::Expired)),
+    }
 }
 
 pub(super) async fn check_secondaries(
