@@ -58,13 +58,15 @@ async fn prewrite_with_repeated_or_oversized_keys_is_refused() {
 }
 
 #[tokio::test]
-async fn lock_that_names_a_key_outside_the_region_is_refused() {
+async fn lock_may_name_keys_of_other_regions_but_not_raw_keys() {
     let world = world();
-    let mut far_primary = prewrite(&world, vec![]).await;
-    far_primary.primary_lock = key('x', "z");
-    for request in [far_primary, prewrite(&world, vec![key('x', "z")]).await] {
-        let refused = transactional::prewrite(&world.store, request).await;
-        assert!(matches!(refused, Err(Failure::Region(_))), "{refused:?}");
+    for (mode, is_accepted) in [('r', false), ('x', true)] {
+        let mut far_primary = prewrite(&world, vec![]).await;
+        far_primary.primary_lock = key(mode, "z");
+        for request in [far_primary, prewrite(&world, vec![key(mode, "z")]).await] {
+            let result = transactional::prewrite(&world.store, request).await;
+            assert_eq!(result.is_ok(), is_accepted, "{result:?}");
+        }
     }
 }
 
