@@ -276,7 +276,7 @@ impl Session {
                 None if is_undecided => return Ok(false),
                 None => {
                     self.finish(&keys, lock.lock_version, status.commit_version)
-                        .await?
+                        .await?;
                 }
             }
         }

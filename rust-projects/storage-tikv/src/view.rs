@@ -126,7 +126,7 @@ struct Walk {
 }
 
 impl Walk {
-    fn load(&mut self, scan: Scan) -> Result<()> {
+    fn load(&mut self, scan: &Scan) -> Result<()> {
         let asked = scan.clone();
         let page = self
             .client
@@ -144,7 +144,7 @@ impl Walk {
             start,
             end,
             limit,
-            ..scan
+            ..*scan
         });
         let pairs = page
             .pairs
@@ -164,7 +164,7 @@ impl Iterator for Walk {
                 return Some(Ok(pair));
             }
             let scan = self.next.take()?;
-            if let Err(error) = self.load(scan) {
+            if let Err(error) = self.load(&scan) {
                 return Some(Err(error));
             }
         }

@@ -134,7 +134,7 @@ impl Commit {
                 .await
             {
                 Ok((reply, route)) if reply.errors.is_empty() => {
-                    locked += fitting(rest, &route).len()
+                    locked += fitting(rest, &route).len();
                 }
                 failed => {
                     // A request without a reply may have locked its keys.
