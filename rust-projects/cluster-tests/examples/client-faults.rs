@@ -33,8 +33,10 @@ async fn main() -> Result<(), Box<dyn Error>> {
         }
         "endless-scan" => {
             let client = RawClient::new(vec![address]).await?;
-            client.put("key".to_owned(), "value").await?;
-            let pairs = client.scan("key".to_owned().., 3).await?;
+            // This key is so high that it lies in the last region.
+            let key = vec![0xff_u8; 40];
+            client.put(key.clone(), "value").await?;
+            let pairs = client.scan(key..vec![0xff; 41], 3).await?;
             println!("expected 1 pair from an empty cluster, got {}", pairs.len());
         }
         _ => return Err("expected lost-error, no-timeout or endless-scan".into()),

@@ -96,6 +96,9 @@ pub(crate) enum Failure {
     /// Another attempt may succeed.
     #[error("{0}")]
     Temporary(String),
+    /// The region has changed, and the request had no effect.
+    #[error("{0}")]
+    Moved(String),
     /// The caller must ask for less.
     #[error("the reply of the cluster is too long")]
     TooLong,
@@ -138,7 +141,7 @@ impl Cluster {
     /// Converts the last failure of a request to an error.
     pub(crate) fn error(&self, failure: Failure) -> Error {
         match failure {
-            Failure::Temporary(cause) => Error::Unreachable {
+            Failure::Temporary(cause) | Failure::Moved(cause) => Error::Unreachable {
                 address: self.address.to_string(),
                 cause,
             },
@@ -336,6 +339,11 @@ impl Cluster {
                 {
                     Failure::Permanent(error.message)
                 }
+                Some(error)
+                    if error.epoch_not_match.is_some() || error.region_not_found.is_some() =>
+                {
+                    Failure::Moved(error.message)
+                }
                 Some(error) => Failure::Temporary(error.message),
             },
             Err(Failure::TooLong) => return Err(Failure::TooLong),
@@ -364,7 +372,7 @@ impl Cluster {
             match self.attempt(&route, limit, send(route.clone())).await {
                 Ok(reply) => return Ok(Some((reply, route))),
                 Err(Failure::TooLong) => return Ok(None),
-                Err(Failure::Temporary(_)) if pauses.wait(until).await => {}
+                Err(Failure::Temporary(_) | Failure::Moved(_)) if pauses.wait(until).await => {}
                 Err(failure) => return Err(self.error(failure)),
             }
         }

@@ -11,7 +11,7 @@ use proto::tikv::kvrpcpb::{self as kv, Action};
 use storage::{Error, Result};
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Failure, Route, Sent};
+use crate::cluster::{Cluster, Failure, Pauses, Route, Sent};
 use crate::session::{Session, refused};
 
 /// Size of the keys and values after which no further key is added to a request, in bytes.
@@ -57,8 +57,15 @@ impl Commit {
     /// [`Error::Undetermined`] if the outcome is unknown. After all other errors, nothing was written.
     pub(crate) async fn run(self) -> Result<Outcome> {
         let Session { cluster, until, .. } = &self.session;
-        let route = cluster.route(self.primary(), *until).await?;
-        if fitting(&self.mutations, &route).len() == self.mutations.len() {
+        let mut pauses = Pauses::default();
+        loop {
+            let route = cluster.route(self.primary(), *until).await?;
+            if fitting(&self.mutations, &route).len() < self.mutations.len() {
+                match self.prewrite_all().await? {
+                    Some(outcome) => return Ok(outcome),
+                    None => break,
+                }
+            }
             let request = self.prewrite(route.clone(), &self.mutations, true);
             match cluster
                 .attempt(&route, Cluster::single_attempt(*until), request)
@@ -69,12 +76,11 @@ impl Commit {
                 }
                 Ok(reply) if reply.one_pc_commit_ts != 0 => return Ok(Outcome::Committed),
                 // The store has only locked the keys.
-                Ok(_) => {}
+                Ok(_) => break,
+                Err(Failure::Moved(_)) if pauses.wait(*until).await => {}
                 Err(Failure::Temporary(cause)) => return self.find_outcome(cause).await,
                 Err(failure) => return Err(cluster.error(failure)),
             }
-        } else if let Some(outcome) = self.prewrite_all().await.transpose() {
-            return outcome;
         }
         match cluster.timestamp(*until).await {
             Ok(commit_ts) => self.commit_locked(commit_ts).await,
