@@ -12,7 +12,7 @@
 //!
 //! # Limits
 //!
-//! There is no encryption, no user except `default`, no database except 0, and no replication.
+//! There is no encryption, no user except `default`, and no replication. With `--store`, a cluster holds the data: see `docs/redis-on-tikv.md`.
 //!
 //! # How it works
 //!

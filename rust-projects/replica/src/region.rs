@@ -1,7 +1,7 @@
 //! The region that this cluster serves: a range of keys, and an epoch that counts the region's changes. TiKV clients need it.
 //!
 //! Clients cache regions and send the region's epoch with each request. A request with an old epoch is refused, because its keys may now belong to
-//! another region. So far there is only one region, which contains all keys of clients.
+//! another region. Only the stored epoch is used: `kvstore-raft` chooses the bounds that clients see.
 
 use bytes::{BufMut, Bytes};
 use storage::{Batch, Reader};
