@@ -20,6 +20,7 @@ const TABLE: &[(&str, &str)] = &[
     ("commands", "storage wire"),
     ("scripting", "storage wire commands"),
     ("resp-server", "wire secrets commands"),
+    ("lesson", "command-line"),
     ("raft", ""),
     ("raft-log", "raft storage"),
     ("project-1", ""),
@@ -103,7 +104,7 @@ const TABLE: &[(&str, &str)] = &[
 const APPLICATION: &str = "storage command-line zk-store gadgets circom proof statement-suite smart-contracts devnet pages";
 
 /// Crates that the tests of any crate may use.
-const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support"];
+const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support", "lesson"];
 
 /// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the modules before it.
 const LAYERS: &[&str] = &["base", "data_dir", "bootstrap", "node", "services"];

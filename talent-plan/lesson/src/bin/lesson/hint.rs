@@ -1,0 +1,66 @@
+//! `lesson hint`.
+
+use std::fs;
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use lesson::repository::Repository;
+use lesson::{Error, Hint};
+use serde::{Deserialize, Serialize};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  lesson hint      show one more hint than last time
+  lesson hint 3    show all hints, including the solution")]
+pub(crate) struct Arguments {
+    /// How many hints to show
+    #[arg(value_parser = clap::value_parser!(u8).range(1..=3))]
+    level: Option<u8>,
+}
+
+/// The hint for the last failure, and how many of its levels the learner has seen.
+#[derive(Serialize, Deserialize)]
+struct Saved<Text> {
+    hint: Hint<Text>,
+    level: u8,
+}
+
+fn path(repository: &Repository) -> PathBuf {
+    repository.failures().join("hint.json")
+}
+
+fn load(repository: &Repository) -> Option<Saved<String>> {
+    serde_json::from_slice(&fs::read(path(repository)).ok()?).ok()
+}
+
+/// Saves the hint for `lesson hint`, or removes it if nothing failed. If the hint is the same as before, the level stays.
+pub(crate) fn save(repository: &Repository, hint: Option<Hint>) -> Result<(), Error> {
+    match (hint, load(repository)) {
+        (Some(hint), Some(saved)) if saved.hint.question == hint.question => {}
+        (Some(hint), _) => fs::write(
+            path(repository),
+            serde_json::to_vec(&Saved { hint, level: 0 })?,
+        )?,
+        (None, Some(_)) => fs::remove_file(path(repository))?,
+        (None, None) => {}
+    }
+    Ok(())
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
+    let repository = Repository::current()?;
+    let mut saved = load(&repository).ok_or("no stage has failed; run `lesson` first")?;
+    saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
+    println!("1. Question: {}", saved.hint.question);
+    if saved.level >= 2 {
+        println!("\n2. Idea: {}", saved.hint.idea);
+    }
+    match saved.level {
+        1 => println!("\nRun `lesson hint` again to see the idea."),
+        2 => println!("\nRun `lesson hint` again to see our solution."),
+        _ => println!("\n3. Our solution: {}", saved.hint.code()?),
+    }
+    fs::write(path(&repository), serde_json::to_vec(&saved)?)?;
+    Ok(ExitCode::SUCCESS)
+}

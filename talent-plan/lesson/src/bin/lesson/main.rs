@@ -1,0 +1,51 @@
+//! `lesson`: the command line for learners.
+
+mod hint;
+mod new;
+mod test;
+
+use std::process::ExitCode;
+
+use clap::{Parser, Subcommand};
+
+/// Tests the programs that you write for the keyproof course.
+///
+/// Without a command, it builds your program and runs the stages of your current lesson up to the first failure.
+#[derive(Parser)]
+#[command(name = "lesson", args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
+struct Arguments {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    test: test::Arguments,
+}
+
+const EXAMPLES: &str = "\
+Examples:
+  lesson new my-store --python     create a repository for the first lesson
+  lesson                           test the program in the current directory
+  lesson --watch                   test it again after each change
+  lesson --lesson 2 -- ./my-kvs    test a program without a repository
+
+Exit codes: 0 all stages passed, 1 a stage failed, 2 a stage could not run or another error occurred";
+
+#[derive(Subcommand)]
+enum Command {
+    /// Create a repository with a program to start from
+    New(new::Arguments),
+    /// Show a hint for the last failure: first a question, then the idea, then the solution
+    Hint(hint::Arguments),
+}
+
+fn main() -> ExitCode {
+    let arguments: Arguments = command_line::parse();
+    let result = match arguments.command {
+        None => test::run(&arguments.test),
+        Some(Command::New(arguments)) => new::run(&arguments),
+        Some(Command::Hint(arguments)) => hint::run(&arguments),
+    };
+    result.unwrap_or_else(|error| {
+        eprintln!("error: {error}");
+        ExitCode::from(2)
+    })
+}

@@ -1,0 +1,185 @@
+//! `lesson` without a command: runs stages.
+
+use std::io::{IsTerminal, Write};
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+use std::time::{Duration, SystemTime};
+
+use lesson::repository::{DONE, Repository};
+use lesson::run::{self, Report};
+use lesson::{Error, Lesson, Program, Stage, course, lessons};
+
+use crate::hint;
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// Test this lesson instead of the current one, for example 2 or 2a
+    #[arg(long, value_name = "LESSON", value_parser = lessons::find)]
+    lesson: Option<&'static Lesson>,
+    /// Run only this stage
+    #[arg(long, value_name = "NAME")]
+    stage: Option<String>,
+    /// Continue after a stage that fails
+    #[arg(long)]
+    all: bool,
+    /// Run again whenever a file of the repository changes
+    #[arg(long, conflicts_with = "program")]
+    watch: bool,
+    /// Print one JSON object for each stage
+    #[arg(long)]
+    json: bool,
+    /// Test this program instead of the one in lesson.toml
+    #[arg(last = true, value_name = "PROGRAM", requires = "lesson")]
+    program: Vec<String>,
+}
+
+/// A stage that did not pass.
+type NotPassed = (&'static Stage, Report);
+
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
+    if let (Some(lesson), Some(program)) = (
+        arguments.lesson,
+        Program::new(&arguments.program, Path::new(".")),
+    ) {
+        let mut failures = tempfile::Builder::new().prefix("lesson-").tempdir()?;
+        let first = run_stages(arguments, lesson, &program, failures.path())?;
+        failures.disable_cleanup(first.is_some());
+        return Ok(exit_code(first.as_ref()));
+    }
+    if !arguments.watch {
+        return test_repository(arguments);
+    }
+    let directory = Repository::current()?.directory;
+    loop {
+        let before = sources(&directory);
+        if let Err(error) = test_repository(arguments) {
+            eprintln!("error: {error}");
+        }
+        eprintln!("\nWaiting for a change. Press Ctrl-C to stop.\n");
+        while sources(&directory) == before {
+            std::thread::sleep(Duration::from_millis(200));
+        }
+    }
+}
+
+/// Builds and tests the program in the current repository, and saves the progress.
+fn test_repository(arguments: &Arguments) -> Result<ExitCode, Error> {
+    let mut repository = Repository::current()?;
+    let current = repository.current_lesson()?;
+    let lesson = arguments.lesson.unwrap_or(current);
+    let program = repository.build()?;
+    let first = run_stages(arguments, lesson, &program, &repository.failures())?;
+    let hint = first
+        .as_ref()
+        .and_then(|(_, report)| Some(report.failure()?.hint));
+    hint::save(&repository, hint)?;
+    let mut advice = hint.map(|_| "Run `lesson hint` for a hint.".to_owned());
+    if lesson.name == current.name && arguments.stage.is_none() {
+        match (&first, lesson.next()) {
+            (Some((stage, _)), _) => repository.save_progress(lesson.name, stage.name)?,
+            (None, Some(next)) => {
+                repository.save_progress(next.name, next.stages[0].name)?;
+                let page = course::path(next.page)?;
+                advice = Some(format!(
+                    "All stages passed. Next, read {}\nThen run `lesson` again.",
+                    page.display()
+                ));
+            }
+            (None, None) => {
+                repository.save_progress(lesson.name, DONE)?;
+                advice = Some("All stages passed, and this program is complete. `lesson plan` shows what comes next.".into());
+            }
+        }
+    }
+    if let Some(advice) = advice.filter(|_| !arguments.json) {
+        println!("\n{advice}");
+    }
+    Ok(exit_code(first.as_ref()))
+}
+
+/// Runs the stages and prints their results. Returns the first stage that did not pass.
+fn run_stages(
+    arguments: &Arguments,
+    lesson: &Lesson,
+    program: &Program,
+    failures: &Path,
+) -> Result<Option<NotPassed>, Error> {
+    let only = arguments
+        .stage
+        .as_ref()
+        .map(|name| lesson.stage(name))
+        .transpose()?;
+    let mut stdout = command_line::stdout();
+    if !arguments.json {
+        writeln!(stdout, "{}", lesson.title)?;
+    }
+    let mut first = None;
+    for (index, stage) in lesson.stages.iter().enumerate() {
+        if only.is_some_and(|only| only.name != stage.name) {
+            continue;
+        }
+        if !arguments.json {
+            let number = format!("{}/{}", index + 1, lesson.stages.len());
+            write!(stdout, "{number:>6} {:50}", stage.title)?;
+            stdout.flush()?;
+        }
+        let report = run::stage(lesson, stage, program, failures);
+        if arguments.json {
+            writeln!(stdout, "{}", report.to_json(lesson, stage))?;
+        } else {
+            writeln!(stdout, "{}", coloured(&report))?;
+        }
+        if report.outcome.is_err() {
+            first.get_or_insert((stage, report));
+            if !arguments.all {
+                break;
+            }
+        }
+    }
+    Ok(first)
+}
+
+/// Returns the report. On a terminal, its first line is green or red.
+fn coloured(report: &Report) -> String {
+    let text = report.to_string();
+    if !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some() {
+        return text;
+    }
+    let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
+    let colour = if report.outcome.is_ok() { 32 } else { 31 };
+    format!("\x1b[{colour}m{first}\x1b[0m{rest}")
+}
+
+fn exit_code(first: Option<&NotPassed>) -> ExitCode {
+    ExitCode::from(match first {
+        None => 0,
+        Some((_, report)) if report.failure().is_some() => 1,
+        Some(_) => 2,
+    })
+}
+
+/// Returns the source files below `directory`, with the times of their last changes.
+fn sources(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
+    // The build and this tool change these files.
+    const GENERATED: &[&str] = &[
+        "target",
+        "__pycache__",
+        "node_modules",
+        "Cargo.lock",
+        "lesson.toml",
+    ];
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
+        let name = entry.file_name().to_string_lossy().into_owned();
+        if name.starts_with('.') || GENERATED.contains(&name.as_str()) {
+            continue;
+        }
+        match entry.metadata() {
+            Ok(metadata) if metadata.is_dir() => found.extend(sources(&entry.path())),
+            Ok(metadata) => found.push((entry.path(), metadata.modified().ok())),
+            Err(_) => {}
+        }
+    }
+    found.sort();
+    found
+}

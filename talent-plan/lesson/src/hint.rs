@@ -1,0 +1,55 @@
+//! Hints for a failure, in three levels.
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Error, course};
+
+/// The help for one kind of mistake. `lesson hint` shows one more field each time.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub struct Hint<Text = &'static str> {
+    /// A question that leads the learner to the mistake.
+    pub question: Text,
+    /// The idea of the solution.
+    pub idea: Text,
+    /// A file in the directory `solutions`, and a text in the first line of the function that solves the problem.
+    pub solution: (Text, Text),
+}
+
+impl<Text: AsRef<str>> Hint<Text> {
+    /// Returns the path and the line numbers of the solution, followed by these lines.
+    pub fn code(&self) -> Result<String, Error> {
+        let path = course::path("solutions")?.join(self.solution.0.as_ref());
+        let source = std::fs::read_to_string(&path)?;
+        let lines: Vec<&str> = source.lines().collect();
+        let name = self.solution.1.as_ref();
+        let first = lines.iter().position(|line| line.contains(name));
+        let first = first.ok_or_else(|| format!("{} does not contain `{name}`", path.display()))?;
+        let function = &lines[first..][..function_length(&lines[first..])];
+        let (path, last) = (path.display(), first + function.len());
+        Ok(format!(
+            "{path}:{}-{last}\n\n{}",
+            first + 1,
+            function.join("\n")
+        ))
+    }
+}
+
+/// Returns the number of lines of the function that begins in `lines[0]`, judged by their indentation.
+fn function_length(lines: &[&str]) -> usize {
+    let indentation = |line: &str| line.len() - line.trim_start().len();
+    let mut length = 1;
+    for (index, line) in lines.iter().enumerate().skip(1) {
+        if line.trim().is_empty() {
+            continue;
+        }
+        if indentation(line) <= indentation(lines[0]) {
+            return if line.trim() == "}" {
+                index + 1
+            } else {
+                length
+            };
+        }
+        length = index + 1;
+    }
+    length
+}

@@ -1,0 +1,84 @@
+//! All lessons, with their stages.
+
+mod command_line;
+
+use crate::Stage;
+
+/// A page of the course with stages.
+pub struct Lesson {
+    /// The name on the command line, such as `2` or `2a`. It is also the name of its directory in `solutions`.
+    pub name: &'static str,
+    /// The title of the page.
+    pub title: &'static str,
+    /// The file name of the page.
+    pub page: &'static str,
+    /// The name of its directory in `starters`. In the lessons of one series, the learner extends the same program.
+    pub series: &'static str,
+    /// The stages, in the order in which a learner passes them.
+    pub stages: &'static [Stage],
+}
+
+/// The lessons of each module, in the order of the course.
+const GROUPS: &[&[Lesson]] = &[
+    // Milestones 1 and 2
+    command_line::LESSONS,
+    // Milestones 3 to 5
+
+    // Raft
+
+    // Percolator
+
+    // Zero knowledge
+
+    // The Go track
+];
+
+/// Returns all lessons, in the order of the course.
+pub fn all() -> impl Iterator<Item = &'static Lesson> {
+    GROUPS.iter().copied().flatten()
+}
+
+/// Returns the lesson with this name. The error lists all names.
+pub fn find(name: &str) -> Result<&'static Lesson, String> {
+    let found = all().find(|lesson| lesson.name.eq_ignore_ascii_case(name));
+    found.ok_or_else(|| {
+        let names: Vec<_> = all().map(|lesson| lesson.name).collect();
+        format!(
+            "there is no lesson `{name}`; use one of {}",
+            names.join(", ")
+        )
+    })
+}
+
+impl Lesson {
+    /// Returns the lessons of the same series that come before this one.
+    pub fn earlier(&self) -> Vec<&'static Lesson> {
+        self.of_series()
+            .take_while(|other| other.name != self.name)
+            .collect()
+    }
+
+    /// Returns the next lesson of the same series.
+    pub fn next(&self) -> Option<&'static Lesson> {
+        self.of_series().nth(self.earlier().len() + 1)
+    }
+
+    /// Returns the stage with this name. The error lists all names.
+    pub fn stage(&self, name: &str) -> Result<&'static Stage, String> {
+        self.stages
+            .iter()
+            .find(|stage| stage.name == name)
+            .ok_or_else(|| {
+                let names: Vec<_> = self.stages.iter().map(|stage| stage.name).collect();
+                format!(
+                    "lesson {} has no stage `{name}`; use one of {}",
+                    self.name,
+                    names.join(", ")
+                )
+            })
+    }
+
+    fn of_series(&self) -> impl Iterator<Item = &'static Lesson> {
+        all().filter(|other| other.series == self.series)
+    }
+}

@@ -1,0 +1,22 @@
+//! Tests the programs that learners write for the course, in any language.
+//!
+//! A [`Lesson`] is a list of [`Stage`]s. A stage starts the learner's [`Program`], and judges only what it can see from outside.
+//! If the program is wrong, the stage returns a [`Failure`] with commands that show the mistake without this tool.
+//!
+//! The files for learners are in the directories `starters` and `solutions` of the course.
+
+pub mod course;
+mod hint;
+pub mod lessons;
+mod process;
+pub mod repository;
+pub mod run;
+mod stage;
+
+pub use hint::Hint;
+pub use lessons::Lesson;
+pub use process::{Output, Process, Program, Status, quote};
+pub use stage::{Failure, Outcome, Stage, Stop, Trial};
+
+/// An error of this tool or of its use. The message says what to do.
+pub type Error = Box<dyn std::error::Error + Send + Sync>;

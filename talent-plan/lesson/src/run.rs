@@ -1,0 +1,140 @@
+//! Runs stages, and formats their results.
+
+use std::fmt;
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use serde_json::{Value, json};
+
+use crate::{Failure, Lesson, Outcome, Program, Stage, Stop, Trial, lessons, quote};
+
+/// The result of one stage.
+pub struct Report {
+    /// What the stage returned.
+    pub outcome: Outcome,
+    /// The directory with the files of a failure.
+    directory: PathBuf,
+}
+
+/// Runs one stage. If it fails, its files stay in a subdirectory of `failures`.
+pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path) -> Report {
+    let directory = failures.join(format!("{}-{}", lesson.name, stage.name));
+    // The directory exists only if the stage has failed before.
+    let _ = fs::remove_dir_all(&directory);
+    let trial = Trial {
+        program: program.clone(),
+        directory: directory.clone(),
+    };
+    let created = fs::create_dir_all(&directory).map_err(Stop::from);
+    let outcome = created.and_then(|()| (stage.run)(&trial));
+    if !matches!(outcome, Err(Stop::Failed(_))) {
+        let _ = fs::remove_dir_all(&directory);
+    }
+    Report { outcome, directory }
+}
+
+/// Checks that the program `words` passes all stages of the lesson `name`. This function is for the tests of other crates.
+///
+/// It prints `SKIPPED` for a stage that needs a program that is not installed.
+///
+/// # Panics
+///
+/// Panics with the report of the first stage that does not pass.
+pub fn assert_passes(name: &str, words: &[&str]) {
+    let lesson = lessons::find(name).expect("the lesson exists");
+    let program = Program::new(words, Path::new(".")).expect("there is a program");
+    for stage in lesson.stages {
+        assert_passes_stage(lesson, stage, &program);
+    }
+}
+
+/// Like [`assert_passes`], but for one stage.
+pub fn assert_passes_stage(lesson: &Lesson, tested: &Stage, program: &Program) {
+    let failures = tempfile::tempdir().expect("a temporary directory");
+    let report = stage(lesson, tested, program, failures.path());
+    if report.needs_installation() {
+        eprintln!(
+            "SKIPPED: stage {} of lesson {}: {report}",
+            tested.name, lesson.name
+        );
+    } else if report.outcome.is_err() {
+        let _ = failures.keep();
+        panic!("stage {} of lesson {}: {report}", tested.name, lesson.name);
+    }
+}
+
+impl Report {
+    /// Returns whether the stage did not run because a program is not installed.
+    pub fn needs_installation(&self) -> bool {
+        matches!(&self.outcome, Err(Stop::CannotTest(reason)) if reason.contains("; install "))
+    }
+
+    /// Returns the failure, if the program is wrong.
+    pub fn failure(&self) -> Option<&Failure> {
+        match &self.outcome {
+            Err(Stop::Failed(failure)) => Some(failure),
+            _ => None,
+        }
+    }
+
+    /// Returns the shell commands that show the failure. They work in every directory.
+    pub fn commands(&self) -> Vec<String> {
+        let Some(failure) = self.failure() else {
+            return Vec::new();
+        };
+        let enter = format!("cd {}", quote(&self.directory.to_string_lossy()));
+        [enter]
+            .into_iter()
+            .chain(failure.commands.clone())
+            .collect()
+    }
+
+    /// Returns the report for `--json`.
+    pub fn to_json(&self, lesson: &Lesson, stage: &Stage) -> Value {
+        let mut value = match &self.outcome {
+            Ok(remark) => json!({"result": "ok", "remark": remark}),
+            Err(Stop::CannotTest(reason)) => json!({"result": "not tested", "why": reason}),
+            Err(Stop::Failed(failure)) => json!({
+                "result": "failed",
+                "timeline": failure.timeline,
+                "commands": self.commands(),
+                "expected": failure.expected,
+                "got": failure.got,
+                "why": failure.why,
+            }),
+        };
+        value["lesson"] = lesson.name.into();
+        value["stage"] = stage.name.into();
+        value
+    }
+}
+
+impl fmt::Display for Report {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let field = |name: &str, text: &str| {
+            format!(
+                "\n      {name:10}{}",
+                text.replace('\n', "\n                ")
+            )
+        };
+        match &self.outcome {
+            Ok(None) => write!(formatter, "ok"),
+            Ok(Some(remark)) => write!(formatter, "ok  {remark}"),
+            Err(Stop::CannotTest(reason)) => {
+                write!(formatter, "NOT TESTED{}", field("why", reason))
+            }
+            Err(Stop::Failed(failure)) => {
+                write!(formatter, "FAILED")?;
+                for line in &failure.timeline {
+                    write!(formatter, "\n      {line}")?;
+                }
+                for command in self.commands() {
+                    write!(formatter, "\n      $ {command}")?;
+                }
+                formatter.write_str(&field("expected", &failure.expected))?;
+                formatter.write_str(&field("got", &failure.got))?;
+                formatter.write_str(&field("why", &failure.why))
+            }
+        }
+    }
+}

@@ -1,0 +1,66 @@
+//! What a stage gets, and what it returns.
+
+use std::path::PathBuf;
+
+use serde::Serialize;
+
+use crate::{Hint, Program};
+
+/// One test of a lesson.
+pub struct Stage {
+    /// The name for `--stage`. It is unique in the lesson.
+    pub name: &'static str,
+    /// What the stage tests, in at most 48 characters.
+    pub title: &'static str,
+    /// Runs the stage.
+    pub run: fn(&Trial) -> Outcome,
+}
+
+/// One run of a stage.
+pub struct Trial {
+    /// The learner's program.
+    pub program: Program,
+    /// An empty directory with an absolute path. It is kept if the stage fails, so the commands of the failure can use its files.
+    pub directory: PathBuf,
+}
+
+/// The result of a stage. A stage that passes may return a remark, such as a measured time.
+pub type Outcome<T = Option<String>> = Result<T, Stop>;
+
+/// The reason why a stage did not pass.
+#[derive(Debug)]
+pub enum Stop {
+    /// The program is wrong.
+    Failed(Box<Failure>),
+    /// The stage cannot judge the program, for example because `strace` is missing. The text says what to do.
+    CannotTest(String),
+}
+
+/// A mistake of the learner's program.
+#[derive(Debug, Serialize)]
+pub struct Failure {
+    /// What happened before the mistake, one event in each line. It may be empty.
+    pub timeline: Vec<String>,
+    /// Shell commands that show the mistake without this tool. They start in the directory of the [`Trial`].
+    pub commands: Vec<String>,
+    /// What a correct program does.
+    pub expected: String,
+    /// What this program did.
+    pub got: String,
+    /// The rule that the program broke.
+    pub why: String,
+    /// The help for this mistake.
+    pub hint: Hint,
+}
+
+impl From<Failure> for Stop {
+    fn from(failure: Failure) -> Self {
+        Self::Failed(Box::new(failure))
+    }
+}
+
+impl From<std::io::Error> for Stop {
+    fn from(error: std::io::Error) -> Self {
+        Self::CannotTest(error.to_string())
+    }
+}

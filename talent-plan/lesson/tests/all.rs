@@ -1,0 +1,233 @@
+//! Tests the stages with our solutions, and with the bugs in the directory `bugs`.
+
+use std::fs;
+use std::path::Path;
+use std::process::Command;
+use std::time::Duration;
+
+use lesson::repository::Repository;
+use lesson::{Hint, Lesson, Process, Program, course, lessons, run};
+use serde::Deserialize;
+use tempfile::TempDir;
+
+/// If this variable is set, the tests also check the solutions in all languages, and that each bug passes all earlier stages.
+const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
+
+/// The file `bugs/LESSON.toml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bugs {
+    /// The language of the solution into which the bugs are planted.
+    language: String,
+    bug: Vec<Bug>,
+}
+
+/// A realistic mistake: the text `old` in a file of the solution is replaced by `new`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Bug {
+    /// The first stage that fails.
+    stage: String,
+    file: String,
+    old: String,
+    new: String,
+    /// A text that the commands of the failure print when they are pasted into a shell.
+    shows: String,
+}
+
+fn is_thorough() -> bool {
+    std::env::var_os(THOROUGH).is_some()
+}
+
+fn bugs(lesson: &Lesson) -> Bugs {
+    let path =
+        Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("tests/bugs/{}.toml", lesson.name));
+    toml::from_str(&fs::read_to_string(path).expect("each lesson has bugs")).expect("valid bugs")
+}
+
+/// Builds our solution of `lesson`, with a bug if there is one. Returns `None` if the compiler or interpreter is missing.
+fn solution(
+    lesson: &'static Lesson,
+    language: &str,
+    bug: Option<&Bug>,
+) -> Option<(TempDir, Program)> {
+    let tool = match language {
+        "python" => "python3",
+        "rust" => "cargo",
+        other => other,
+    };
+    if Command::new(tool).arg("--help").output().is_err() {
+        eprintln!(
+            "SKIPPED: the solution of lesson {} needs {tool}",
+            lesson.name
+        );
+        return None;
+    }
+    let directory = tempfile::tempdir().expect("a temporary directory");
+    let solved = [lesson.earlier(), vec![lesson]].concat();
+    let repository =
+        Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
+    if let Some(bug) = bug {
+        let path = directory.path().join(&bug.file);
+        let source = fs::read_to_string(&path).expect("the file of the bug");
+        assert_eq!(
+            source.matches(&bug.old).count(),
+            1,
+            "{}: {}",
+            bug.file,
+            bug.old
+        );
+        fs::write(path, source.replace(&bug.old, &bug.new)).expect("a writable file");
+    }
+    let program = repository.build().expect("the solution builds");
+    Some((directory, program))
+}
+
+fn solutions_pass(name: &str) {
+    let lesson = lessons::find(name).expect("the lesson exists");
+    let mut languages = vec![bugs(lesson).language];
+    if is_thorough() {
+        let directory = course::path("solutions").expect("the course").join(name);
+        languages = course::languages(&directory).expect("solutions");
+    }
+    for (_directory, program) in languages
+        .iter()
+        .filter_map(|language| solution(lesson, language, None))
+    {
+        for stage in lesson.stages {
+            run::assert_passes_stage(lesson, stage, &program);
+        }
+    }
+}
+
+fn bugs_fail_at_their_stages(name: &str) {
+    let lesson = lessons::find(name).expect("the lesson exists");
+    let bugs = bugs(lesson);
+    for stage in lesson.stages {
+        assert!(
+            bugs.bug.iter().any(|bug| bug.stage == stage.name),
+            "stage {} has no bug",
+            stage.name
+        );
+    }
+    for bug in &bugs.bug {
+        let Some((directory, program)) = solution(lesson, &bugs.language, Some(bug)) else {
+            return;
+        };
+        if is_thorough() {
+            for earlier in lesson
+                .stages
+                .iter()
+                .take_while(|stage| stage.name != bug.stage)
+            {
+                run::assert_passes_stage(lesson, earlier, &program);
+            }
+        }
+        let stage = lesson.stage(&bug.stage).expect("the stage of the bug");
+        let report = run::stage(lesson, stage, &program, &directory.path().join(".lesson"));
+        if report.needs_installation() {
+            eprintln!("SKIPPED: {report}");
+            continue;
+        }
+        assert!(
+            report.failure().is_some(),
+            "{}: `{}` gives: {report}",
+            bug.stage,
+            bug.new
+        );
+        let mut shell = Command::new("bash");
+        shell.args(["-c", &report.commands().join("\n")]);
+        let output = Process::run(&mut shell, Duration::from_secs(120)).expect("bash");
+        let printed = output.stdout + &output.stderr;
+        assert!(
+            printed.contains(&bug.shows),
+            "{}: {report}\nprints: {printed:.2000}",
+            bug.stage
+        );
+    }
+}
+
+macro_rules! lesson_tests {
+    ($($module:ident: $name:literal,)*) => {
+        $(mod $module {
+            #[test]
+            fn solutions_pass() {
+                super::solutions_pass($name);
+            }
+
+            #[test]
+            fn bugs_fail_at_their_stages() {
+                super::bugs_fail_at_their_stages($name);
+            }
+        })*
+
+        #[test]
+        fn all_lessons_are_tested() {
+            let names: Vec<_> = lessons::all().map(|lesson| lesson.name).collect();
+            let tested: &[&str] = &[$($name),*];
+            assert_eq!(names, tested);
+        }
+    };
+}
+
+lesson_tests! {
+    // Milestones 1 and 2
+
+    // Milestones 3 to 5
+
+    // Raft
+
+    // Percolator
+
+    // Zero knowledge
+
+    // The Go track
+
+}
+
+#[test]
+fn pages_list_their_stages() {
+    for lesson in lessons::all() {
+        let page = fs::read_to_string(course::path(lesson.page).unwrap()).unwrap();
+        assert!(
+            page.contains(&format!("# {}\n", lesson.title)),
+            "{}: {}",
+            lesson.page,
+            lesson.title
+        );
+        for stage in lesson.stages {
+            let row = format!("| `{}` | {} |", stage.name, stage.title);
+            assert!(page.contains(&row), "{} lacks the row {row}", lesson.page);
+        }
+    }
+}
+
+#[test]
+fn hints_point_to_code_that_exists() {
+    let mut paths = vec![Path::new(env!("CARGO_MANIFEST_DIR")).join("src/lessons")];
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(
+                fs::read_dir(path)
+                    .unwrap()
+                    .map(|entry| entry.unwrap().path()),
+            );
+            continue;
+        }
+        for rest in fs::read_to_string(path)
+            .unwrap()
+            .split("solution: (")
+            .skip(1)
+        {
+            let texts: Vec<_> = rest.splitn(5, '"').collect();
+            let solution = (texts[1], texts[3]);
+            Hint {
+                question: "",
+                idea: "",
+                solution,
+            }
+            .code()
+            .unwrap();
+        }
+    }
+}

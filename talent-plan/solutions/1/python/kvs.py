@@ -1,0 +1,29 @@
+"""The command line of the store."""
+import sys
+
+from store import Store
+
+USAGE = "usage: kvs set KEY VALUE | get KEY | rm KEY | -V"
+
+
+def main(arguments):
+    """Executes one command. Returns the exit code."""
+    match arguments:
+        case ["-V"]:
+            print("kvs 0.1.0")
+        case ["set", key, value]:
+            Store().set(key, value)
+        case ["get", key]:
+            value = Store().get(key)
+            print("Key not found" if value is None else value)
+        case ["rm", key]:
+            if not Store().remove(key):
+                print("Key not found")
+                return 1
+        case _:
+            print(USAGE, file=sys.stderr)
+            return 2
+    return 0
+
+
+sys.exit(main(sys.argv[1:]))

@@ -1,0 +1,29 @@
+//! Milestone 1: a store in memory. The methods return `io::Result`, because they can fail from milestone 2 on.
+
+use std::collections::HashMap;
+use std::io;
+
+pub struct Store {
+    values: HashMap<String, String>,
+}
+
+impl Store {
+    pub fn open() -> io::Result<Self> {
+        let values = HashMap::new();
+        Ok(Self { values })
+    }
+
+    pub fn get(&self, key: &str) -> Option<&str> {
+        self.values.get(key).map(String::as_str)
+    }
+
+    pub fn set(&mut self, key: &str, value: &str) -> io::Result<()> {
+        self.values.insert(key.to_owned(), value.to_owned());
+        Ok(())
+    }
+
+    /// Removes the key. Returns whether it existed.
+    pub fn remove(&mut self, key: &str) -> io::Result<bool> {
+        Ok(self.values.remove(key).is_some())
+    }
+}

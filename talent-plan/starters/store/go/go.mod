@@ -1,0 +1,3 @@
+module kvs
+
+go 1.19
