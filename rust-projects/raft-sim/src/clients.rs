@@ -7,12 +7,12 @@ use bytes::Bytes;
 use history::{Call, Operation, Told, Verdict, search};
 use raft::{NodeId, Time};
 use replica::{Answer, Client, Request};
+use simulation::Random;
 use wire::Reply;
 
 use crate::cluster::{Cluster, Notification, Stepped};
 use crate::counters::Sometimes;
 use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
-use crate::random::Random;
 
 /// Maximum number of operations on a key. Clients then use a new key, so that the check of the history does not take too long.
 const MAX_OPERATIONS: usize = 48;

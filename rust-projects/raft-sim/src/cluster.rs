@@ -9,17 +9,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use raft::{Configuration, Envelope, Index, LogId, NodeId, Time, WriteNumber};
 use replica::{Answer, Changes, Client, Event, PeerMessage, ReceivedSnapshot, Request, Settings};
+use simulation::{Network, Queue, Random, Trace};
 use storage::Seq;
 
 use crate::counters::Counters;
 use crate::disk::{LogDisk, MemoryDisk};
 use crate::engine::SimEngine;
 use crate::invariants::{Invariants, Violation};
-use crate::network::Network;
 use crate::node::Node;
-use crate::queue::Queue;
-use crate::random::Random;
-use crate::trace::Trace;
 use crate::transport::Transfer;
 
 /// The result of an operation on a simulated cluster. The error is a violated invariant.
@@ -161,7 +158,7 @@ impl Cluster {
         });
         Self {
             nodes: nodes.collect(),
-            queue: Queue::new(),
+            queue: Queue::default(),
             now: Time::ZERO,
             random: Random::new(setup.seed),
             invariants: Invariants::default(),

@@ -9,12 +9,12 @@ use std::sync::Weak;
 
 use raft::{NodeId, Role, Term, Time};
 use replica::{Answer, Changes, Client, Lead, StateEngine};
+use simulation::Random;
 use storage::{Batch, Reader};
 
 use crate::cluster::{Cluster, Notification, Stepped};
 use crate::counters::Sometimes;
 use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
-use crate::random::Random;
 
 /// The key of the counter in the engine.
 const KEY: &[u8] = b"decided";

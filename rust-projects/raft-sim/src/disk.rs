@@ -7,8 +7,7 @@ use std::ops::RangeInclusive;
 
 use raft::{Configuration, Entry, Index, LogId, SnapshotMeta, Start, Write, WriteNumber};
 use replica::Recovered;
-
-use crate::random::Random;
+use simulation::Random;
 
 /// The disk has failed, so its server must stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

@@ -17,8 +17,7 @@ use storage::{
 };
 
 use replica::{Staging, StateEngine};
-
-use crate::random::Random;
+use simulation::Random;
 
 /// The current engine of a server. It survives a restart of the server.
 #[derive(Clone, Debug, Default)]

@@ -4,12 +4,12 @@
 
 use raft::{NodeId, Time};
 use replica::{Answer, Client};
+use simulation::Random;
 use wire::Reply;
 
 use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::counters::Sometimes;
 use crate::invariants::broken;
-use crate::random::Random;
 
 /// A key that the cluster has stored.
 #[derive(Debug)]

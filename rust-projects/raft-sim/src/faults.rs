@@ -5,13 +5,11 @@ use std::fmt;
 use std::str::FromStr;
 
 use raft::{NodeId, Time};
+use simulation::{Queue, Random, TRUE_RATE};
 
-use crate::clock::TRUE_RATE;
 use crate::cluster::{Cluster, Stepped};
 use crate::counters::Sometimes;
 use crate::node::{CrashPoint, DiskSpeed, Stop};
-use crate::queue::Queue;
-use crate::random::Random;
 
 macro_rules! kinds {
     ($($name:ident $text:literal $doc:literal,)*) => {
@@ -98,7 +96,7 @@ impl Faults {
     /// Chooses random kinds of faults, but none of those in `without`.
     pub(crate) fn new(mut random: Random, without: &BTreeSet<Fault>) -> Self {
         let every_us = random.between(3, 40) * 100_000;
-        let mut queue = Queue::new();
+        let mut queue = Queue::default();
         for &fault in Fault::ALL {
             // Draw random numbers even for the kinds of faults in `without`. So leaving out one kind hardly changes the faults of the other kinds.
             let (chosen, first) = (random.chance(600), random.micros(100_000, 2 * every_us));

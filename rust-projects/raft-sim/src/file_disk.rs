@@ -8,10 +8,10 @@ use std::sync::Arc;
 use raft::{Configuration, Entry, Index, LogId, SnapshotMeta, Write, WriteNumber};
 use raft_log::{Error, GroupId, Health, Options, RaftLog};
 use replica::Recovered;
+use simulation::Random;
 use storage::file::fault::{CrashMode, FaultFs, Tearing};
 
 use crate::disk::{DiskFailed, LogDisk};
-use crate::random::Random;
 
 const GROUP: GroupId = 1;
 const DIR: &str = "/log";

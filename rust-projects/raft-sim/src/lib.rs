@@ -36,7 +36,6 @@
 
 mod carry_out;
 mod clients;
-mod clock;
 mod cluster;
 mod control;
 mod counters;
@@ -48,26 +47,19 @@ mod faults;
 mod file_disk;
 mod invariants;
 pub mod lab;
-mod network;
 mod node;
 mod observe;
-mod queue;
-mod random;
 mod run;
 mod shrink;
-mod trace;
 mod transport;
 
-pub use clock::{Clock, TRUE_RATE};
 pub use cluster::{Cluster, Notification, Setup, Stepped, request};
 pub use counters::{Counters, Sometimes};
 pub use disk::{DiskFailed, LogDisk, MemoryDisk};
 pub use faults::{Fault, UnknownFault};
 pub use file_disk::FileDisk;
 pub use invariants::Violation;
-pub use network::Network;
 pub use node::{CrashPoint, DiskSpeed, Stop};
-pub use random::Random;
 pub use run::{Options, Outcome, run};
 pub use shrink::shrink;
-pub use trace::{Line, Trace};
+pub use simulation::{Clock, Line, Network, Random, TRUE_RATE, Trace};

@@ -2,8 +2,8 @@
 
 use raft::{Configuration, Index, Time, WriteNumber};
 use replica::{Event, Now, Replica, Settings};
+use simulation::Clock;
 
-use crate::clock::Clock;
 use crate::disk::LogDisk;
 use crate::engine::SimStates;
 use crate::invariants::NodeSummary;
@@ -108,7 +108,10 @@ impl Node {
     }
 
     pub(crate) fn now(&self, at: Time) -> Now {
-        self.clock.now(at)
+        Now {
+            time: self.clock.time(at),
+            wall_ms: self.clock.wall_ms(at),
+        }
     }
 
     /// Returns the server's current configuration, or `None` if the server is not running.

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use raft::NodeId;
 use replica::{Answer, Request, Settings};
+use simulation::{Line, Network, Random, TRUE_RATE};
 
 use crate::clients::Clients;
-use crate::clock::TRUE_RATE;
 use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
 use crate::counters::Counters;
 use crate::deciders::TransactionClients;
@@ -18,10 +18,7 @@ use crate::expiring::ExpiryClient;
 use crate::faults::{Fault, Faults};
 use crate::file_disk::FileDisk;
 use crate::invariants::{Violation, broken};
-use crate::network::Network;
 use crate::node::DiskSpeed;
-use crate::random::Random;
-use crate::trace::Line;
 
 /// Maximum time after the last fault until the cluster works again.
 const RECOVERY: Duration = Duration::from_secs(20);

@@ -7,6 +7,7 @@
 
 pub mod course;
 mod hint;
+mod json_lines;
 pub mod lessons;
 mod process;
 pub mod repository;
@@ -14,6 +15,7 @@ pub mod run;
 mod stage;
 
 pub use hint::Hint;
+pub use json_lines::JsonLines;
 pub use lessons::Lesson;
 pub use process::{Output, Process, Program, Status, quote};
 pub use stage::{Failure, Outcome, Stage, Stop, Trial};

@@ -16,13 +16,13 @@ use std::time::Duration;
 
 use raft::{Index, LogId, NodeId};
 use replica::{Answer, Client, Settings};
+use simulation::Random;
 use wire::Reply;
 
 use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
 use crate::counters::Sometimes;
 use crate::invariants::Violation;
 use crate::node::Stop;
-use crate::random::Random;
 
 pub use service::{Service, impatient};
 

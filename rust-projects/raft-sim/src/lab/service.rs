@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use raft::{NodeId, Time};
 use replica::{Answer, Client, Settings};
+use simulation::Random;
 use wire::Reply;
 
 use super::{Lab, expect, fail, settings};
 use crate::clients::Clients;
 use crate::cluster::{Cluster, Notification, Stepped, request};
 use crate::node::Stop;
-use crate::random::Random;
 use crate::{Fault, Network};
 
 /// Maximum time after the last fault until every client has its answer.

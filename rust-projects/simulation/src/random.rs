@@ -1,6 +1,6 @@
 //! The only source of random numbers in a simulation. So the seed determines the whole simulation.
 
-use raft::Time;
+use crate::Time;
 
 /// The random number generator `SplitMix64` (Steele, Lea, Flood 2014).
 #[derive(Clone, Debug)]

@@ -2,9 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use raft::{NodeId, Time};
-
-use crate::random::Random;
+use crate::{NodeId, Random, Time};
 
 /// The behaviour of the network. A directed link is a pair of sender and receiver.
 #[derive(Clone, Debug)]
@@ -75,14 +73,14 @@ impl Network {
     }
 
     /// Returns the delay after which a copy of a snapshot arrives, or `None` if no copy arrives.
-    pub(crate) fn old_snapshot(&self, random: &mut Random) -> Option<Time> {
+    pub fn old_snapshot(&self, random: &mut Random) -> Option<Time> {
         let again = self.old > 0 && random.chance(400);
         again.then(|| random.micros(20_000, 3_000_000))
     }
 
     /// Returns the delay of each copy of a message: none if the message is lost, and several if it is duplicated. The second result is true if the
     /// last copy arrives seconds later.
-    pub(crate) fn arrivals(&self, random: &mut Random) -> (Vec<Time>, bool) {
+    pub fn arrivals(&self, random: &mut Random) -> (Vec<Time>, bool) {
         let mut arrivals = Vec::with_capacity(1);
         if !random.chance(self.loss) {
             arrivals.push(self.delay(random));

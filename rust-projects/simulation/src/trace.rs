@@ -1,9 +1,9 @@
 //! The trace of a run: a hash of all events and, if recorded, their descriptions.
 
-use raft::{NodeId, Time};
 use serde::Serialize;
 
 use crate::random::mix;
+use crate::{NodeId, Time};
 
 /// The description of one event in a run.
 #[derive(Clone, Debug, Serialize)]
@@ -50,18 +50,21 @@ impl Trace {
         self.lines.unwrap_or_default()
     }
 
-    pub(crate) fn mix(&mut self, numbers: &[u64]) {
+    /// Adds the numbers that describe an event to the hash.
+    pub fn mix(&mut self, numbers: &[u64]) {
         for number in numbers {
             self.hash = mix(self.hash.rotate_left(7) ^ number);
         }
     }
 
-    pub(crate) fn is_recording(&self) -> bool {
+    /// Returns whether descriptions are recorded.
+    #[must_use]
+    pub fn is_recording(&self) -> bool {
         self.lines.is_some()
     }
 
     /// Adds the description of an event if descriptions are recorded. Otherwise the description is not even computed.
-    pub(crate) fn line(
+    pub fn line(
         &mut self,
         event: u64,
         time: Time,

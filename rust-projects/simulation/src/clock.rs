@@ -1,7 +1,6 @@
 //! The two clocks of a server. The clock for timeouts never goes back, but may be fast or slow. The wall clock may jump.
 
-use raft::Time;
-use replica::Now;
+use crate::Time;
 
 /// Time of the wall clock at the start of a simulation: a day in 2023, in milliseconds since 1970.
 const WALL_START_MS: u64 = 1_700_000_000_000;
@@ -32,15 +31,17 @@ impl Clock {
         }
     }
 
-    /// Returns what both clocks show at the true time `at`, which must not be before the last change of the rate.
+    /// Returns what the timeout clock shows at the true time `at`, which must not be before the last change of the rate.
     #[must_use]
-    pub fn now(&self, at: Time) -> Now {
-        let time = self.local + scale(at.saturating_sub(self.since), self.rate, TRUE_RATE);
-        let wall = WALL_START_MS + u64::try_from(time.as_millis()).unwrap_or(u64::MAX >> 1);
-        Now {
-            time,
-            wall_ms: wall.saturating_add_signed(self.wall_offset_ms),
-        }
+    pub fn time(&self, at: Time) -> Time {
+        self.local + scale(at.saturating_sub(self.since), self.rate, TRUE_RATE)
+    }
+
+    /// Returns what the wall clock shows at the true time `at`, in milliseconds since 1970.
+    #[must_use]
+    pub fn wall_ms(&self, at: Time) -> u64 {
+        let elapsed = u64::try_from(self.time(at).as_millis()).unwrap_or(u64::MAX >> 1);
+        (WALL_START_MS + elapsed).saturating_add_signed(self.wall_offset_ms)
     }
 
     /// Returns the first true time at which the timeout clock shows at least `local`.
@@ -53,7 +54,7 @@ impl Clock {
 
     /// Lets the timeout clock run at `rate` thousandths of the true rate from time `at` on.
     pub fn set_rate(&mut self, at: Time, rate: u64) {
-        self.local = self.now(at).time;
+        self.local = self.time(at);
         self.since = at;
         self.rate = rate.max(1);
     }
@@ -86,10 +87,10 @@ mod tests {
         for (step, rate) in [1000, 700, 1300, 999, 1].into_iter().enumerate() {
             let at = Time::from_millis(100 * (step as u64 + 1));
             clock.set_rate(at, rate);
-            assert!(clock.now(at).time >= last);
-            let due = clock.now(at).time + Time::from_micros(1234);
-            assert!(clock.now(clock.when(due)).time >= due);
-            last = clock.now(at + Time::from_millis(100)).time;
+            assert!(clock.time(at) >= last);
+            let due = clock.time(at) + Time::from_micros(1234);
+            assert!(clock.time(clock.when(due)) >= due);
+            last = clock.time(at + Time::from_millis(100));
         }
     }
 
@@ -97,9 +98,9 @@ mod tests {
     fn jump_of_the_wall_clock_does_not_affect_timeouts() {
         let mut clock = Clock::new();
         let at = Time::from_secs(5);
-        let before = clock.now(at);
+        let before = clock.clone();
         clock.jump_wall(-3_600_000);
-        assert_eq!(clock.now(at).time, before.time);
-        assert_eq!(clock.now(at).wall_ms + 3_600_000, before.wall_ms);
+        assert_eq!(clock.time(at), before.time(at));
+        assert_eq!(clock.wall_ms(at) + 3_600_000, before.wall_ms(at));
     }
 }

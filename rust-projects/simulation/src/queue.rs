@@ -2,35 +2,41 @@
 
 use std::collections::BTreeMap;
 
-use raft::Time;
+use crate::Time;
 
 /// A queue of planned events, ordered by time.
 #[derive(Debug)]
-pub(crate) struct Queue<T> {
+pub struct Queue<T> {
     /// The events, ordered by time and then by their number.
     events: BTreeMap<(Time, u64), T>,
     /// Number of events that were added so far.
     planned: u64,
 }
 
-impl<T> Queue<T> {
-    pub(crate) fn new() -> Self {
+impl<T> Default for Queue<T> {
+    fn default() -> Self {
         Self {
             events: BTreeMap::new(),
             planned: 0,
         }
     }
+}
 
-    pub(crate) fn push(&mut self, at: Time, event: T) {
+impl<T> Queue<T> {
+    /// Plans an event for the time `at`.
+    pub fn push(&mut self, at: Time, event: T) {
         self.planned += 1;
         self.events.insert((at, self.planned), event);
     }
 
-    pub(crate) fn next_time(&self) -> Option<Time> {
+    /// Returns the time of the next event.
+    #[must_use]
+    pub fn next_time(&self) -> Option<Time> {
         self.events.first_key_value().map(|((at, _), _)| *at)
     }
 
-    pub(crate) fn pop(&mut self) -> Option<(Time, T)> {
+    /// Removes the next event, and returns it with its time.
+    pub fn pop(&mut self) -> Option<(Time, T)> {
         let ((at, _), event) = self.events.pop_first()?;
         Some((at, event))
     }

@@ -1,0 +1,21 @@
+//! The parts of a seeded simulation that do not depend on what is simulated. `raft-sim` and `lesson` use them.
+//!
+//! A simulation takes the next event from a [`Queue`], handles it, and adds the events that follow from it. The [`Network`] decides when a message
+//! arrives. All random numbers come from [`Random`], so the same seed gives the same run.
+
+mod clock;
+mod network;
+mod queue;
+mod random;
+mod trace;
+
+pub use clock::{Clock, TRUE_RATE};
+pub use network::Network;
+pub use queue::Queue;
+pub use random::Random;
+pub use trace::{Line, Trace};
+
+/// The number of a server.
+pub type NodeId = u64;
+/// Virtual time since the start of the simulation.
+pub type Time = std::time::Duration;
