@@ -13,6 +13,7 @@ use clap::{Parser, Subcommand};
 /// Without a command, it builds your program and runs the stages of your current lesson up to the first failure.
 #[derive(Parser)]
 #[command(name = "lesson", args_conflicts_with_subcommands = true, after_help = EXAMPLES)]
+#[group(skip)]
 struct Arguments {
     #[command(subcommand)]
     command: Option<Command>,
