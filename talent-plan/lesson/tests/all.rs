@@ -172,6 +172,8 @@ macro_rules! lesson_tests {
 
 lesson_tests! {
     // Milestones 1 and 2
+    milestone_1: "1",
+    milestone_2: "2",
 
     // Milestones 3 to 5
 

@@ -1,5 +1,312 @@
 //! Milestones 1 and 2: a program with the commands `set`, `get` and `rm`.
 
-use crate::Lesson;
+mod calls;
+mod crashes;
+mod disk;
+mod hints;
+mod store;
 
-pub(super) const LESSONS: &[Lesson] = &[];
+use self::store::{Reply, Store, size};
+use crate::{Lesson, Outcome, Stage, Status, Trial};
+
+pub(super) const LESSONS: &[Lesson] = &[
+    Lesson {
+        name: "1",
+        title: "Milestone 1: a map in memory",
+        page: "project-1.md",
+        series: "store",
+        stages: &[
+            Stage {
+                name: "version",
+                title: "-V prints the version",
+                run: version,
+            },
+            Stage {
+                name: "get",
+                title: "get of a missing key",
+                run: get_missing,
+            },
+            Stage {
+                name: "rm",
+                title: "rm of a missing key",
+                run: remove_missing,
+            },
+            Stage {
+                name: "set",
+                title: "set prints nothing",
+                run: set,
+            },
+            Stage {
+                name: "arguments",
+                title: "wrong arguments",
+                run: wrong_arguments,
+            },
+        ],
+    },
+    Lesson {
+        name: "2",
+        title: "Milestone 2: a store on disk",
+        page: "project-2.md",
+        series: "store",
+        stages: &[
+            Stage {
+                name: "restart",
+                title: "a value survives the end of the process",
+                run: restart,
+            },
+            Stage {
+                name: "overwrite",
+                title: "the newest value of each key counts",
+                run: overwrite,
+            },
+            Stage {
+                name: "remove",
+                title: "a removed key stays removed",
+                run: remove,
+            },
+            Stage {
+                name: "any-text",
+                title: "keys and values can be any text",
+                run: any_text,
+            },
+            Stage {
+                name: "compaction",
+                title: "old values do not fill the disk",
+                run: compaction,
+            },
+            Stage {
+                name: "killed",
+                title: "the process is killed",
+                run: crashes::killed,
+            },
+            Stage {
+                name: "power",
+                title: "the power fails after a write",
+                run: crashes::power,
+            },
+            Stage {
+                name: "torn-write",
+                title: "the power fails during a write",
+                run: crashes::torn_write,
+            },
+            Stage {
+                name: "file-names",
+                title: "the power fails after a new file or a rename",
+                run: crashes::file_names,
+            },
+            Stage {
+                name: "full-disk",
+                title: "the disk is full",
+                run: full_disk,
+            },
+            Stage {
+                name: "flipped-bit",
+                title: "the disk changes one bit",
+                run: flipped_bit,
+            },
+        ],
+    },
+];
+
+fn version(trial: &Trial) -> Outcome {
+    let mut store = Store::empty(
+        trial,
+        "`-V` prints the name of the program and its version.",
+        hints::ARGUMENTS,
+    )?;
+    let output = store.run(&["-V"])?;
+    if output.status != Status::Code(0) || !output.stdout.contains(|c: char| c.is_ascii_digit()) {
+        return Err(store.wrong_output("a version such as \"kvs 0.1.0\", exit code 0", &output));
+    }
+    Ok(None)
+}
+
+fn get_missing(trial: &Trial) -> Outcome {
+    let why = "for `get`, a missing key is a normal result.";
+    Store::empty(trial, why, hints::MISSING_KEY)?.get("a", &[None])?;
+    Ok(None)
+}
+
+fn remove_missing(trial: &Trial) -> Outcome {
+    let why = "for `rm`, a missing key is an error. The message still goes to standard output.";
+    Store::empty(trial, why, hints::MISSING_KEY)?.expect(&["rm", "a"], &[Reply::not_found(1)])?;
+    Ok(None)
+}
+
+fn set(trial: &Trial) -> Outcome {
+    let why = "`set` prints nothing if it succeeds.";
+    Store::empty(trial, why, hints::QUIET)?.set("a", "1")?;
+    Ok(None)
+}
+
+fn wrong_arguments(trial: &Trial) -> Outcome {
+    let why = "if the command or the number of arguments is wrong, the program prints an error to standard error.";
+    let lines = [
+        "",
+        "fly a",
+        "get",
+        "get a b",
+        "set",
+        "set a",
+        "set a 1 2",
+        "rm",
+        "rm a b",
+    ];
+    for line in lines {
+        let mut store = Store::empty(trial, why, hints::WRONG_ARGUMENTS)?;
+        let output = store.run(&line.split_whitespace().collect::<Vec<_>>())?;
+        if !Reply::silent(2).matches(&output) || output.stderr.is_empty() {
+            return Err(store.wrong_output(
+                "no output, exit code 2, a message on standard error",
+                &output,
+            ));
+        }
+    }
+    Ok(None)
+}
+
+fn restart(trial: &Trial) -> Outcome {
+    let why =
+        "each command is a new process, so `set` must write to a file in the current directory.";
+    let mut store = Store::empty(trial, why, hints::LOG)?;
+    store.set("a", "1")?;
+    store.get("a", &[Some("1")])?;
+    let why = "this directory is empty, so it contains a new store without keys.";
+    Store::empty(trial, why, hints::DIRECTORY)?.get("a", &[None])?;
+    Ok(None)
+}
+
+fn overwrite(trial: &Trial) -> Outcome {
+    let why = "`get` prints the last value that was set for exactly this key.";
+    let mut store = Store::empty(trial, why, hints::NEWEST)?;
+    for (key, value) in [("a", "1"), ("ab", "2"), ("a", "3")] {
+        store.set(key, value)?;
+    }
+    store.get("a", &[Some("3")])?;
+    store.get("ab", &[Some("2")])?;
+    store.get("b", &[None])?;
+    Ok(None)
+}
+
+fn remove(trial: &Trial) -> Outcome {
+    let why = "after `rm`, the key is missing until it is set again.";
+    let mut store = Store::empty(trial, why, hints::TOMBSTONE)?;
+    store.set("a", "1")?;
+    store.expect(&["rm", "a"], &[Reply::silent(0)])?;
+    store.get("a", &[None])?;
+    store.expect(&["rm", "a"], &[Reply::not_found(1)])?;
+    store.set("a", "2")?;
+    store.get("a", &[Some("2")])?;
+    Ok(None)
+}
+
+fn any_text(trial: &Trial) -> Outcome {
+    let why = "keys and values can contain any character, and a value can be empty.";
+    let texts = [
+        " two words ",
+        "two\nlines\r",
+        "a \"quote\" \\n",
+        "a=b,c;d\te|%n",
+        "../é 漢 🦀",
+        "null",
+    ];
+    let pairs = texts
+        .into_iter()
+        .flat_map(|text| [("a", text), (text, "1")]);
+    for (key, value) in pairs.chain([("a", "")]) {
+        let mut store = Store::empty(trial, why, hints::ESCAPE)?;
+        store.set(key, value)?;
+        store.get(key, &[Some(value)])?;
+    }
+    Ok(None)
+}
+
+fn compaction(trial: &Trial) -> Outcome {
+    const LIMIT: usize = 5_000_000;
+    let why =
+        "compaction must keep the newest value of each key, and must not restore a removed key.";
+    let mut store = Store::empty(trial, why, hints::COMPACTION_KEEPS)?;
+    store.set("old", "1")?;
+    store.set("removed", "1")?;
+    store.expect(&["rm", "removed"], &[Reply::silent(0)])?;
+    for number in 1..=store::OVERWRITES {
+        store.overwrite(number)?;
+    }
+    store.get("old", &[Some("1")])?;
+    store.get("removed", &[None])?;
+    store.get("a", &[Some(&store::large(store::OVERWRITES))])?;
+    let size = size(&store.files()?);
+    if size > LIMIT {
+        store.why =
+            "one key was set 100 times to a value of 100 kB. Only the last value is still needed."
+                .into();
+        store.hint = hints::COMPACTION;
+        store.commands.push("du --bytes --summarize".into());
+        let got = format!("{:.1} MB", size as f64 / 1e6);
+        return Err(store.failure("at most 5 MB in the directory", &got));
+    }
+    Ok(None)
+}
+
+fn full_disk(trial: &Trial) -> Outcome {
+    let why = "`ulimit` limits the size of files, like a full disk. `set` may fail, but it must not report success for a value that it did not store.";
+    let mut store = Store::empty(trial, why, hints::FULL_DISK)?;
+    store.set("a", "1")?;
+    let value = store::large(1);
+    let output = store.run_with_small_disk(&["set", "b", &value])?;
+    let allowed = [Some(value.as_str()), None];
+    store.get(
+        "b",
+        &allowed[..if output.status == Status::Code(0) {
+            1
+        } else {
+            2
+        }],
+    )?;
+    store.why = "a write failed because the disk was full. Now there is space, and the store must work again.".into();
+    store.hint = hints::TORN_WRITE;
+    store.set("c", "3")?;
+    store.get("a", &[Some("1")])?;
+    store.get("c", &[Some("3")])?;
+    Ok(None)
+}
+
+fn flipped_bit(trial: &Trial) -> Outcome {
+    /// The stage changes at most this number of bytes in each file, because each one costs a start of the program.
+    const MOST_BYTES: usize = 200;
+    let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
+    for (key, value) in [("a", "old"), ("a", "new"), ("b", "last")] {
+        store.set(key, value)?;
+    }
+    let files = store.files()?;
+    for (name, bytes) in &files {
+        let Some(bytes) = bytes else { continue };
+        // Zeros at the end are space that the program has reserved.
+        let used = bytes
+            .iter()
+            .rposition(|byte| *byte != 0)
+            .map_or(0, |last| last + 1);
+        for offset in (0..used).step_by(used / MOST_BYTES + 1) {
+            let mut damaged = bytes.clone();
+            damaged[offset] ^= 1 << (offset % 7);
+            let mut files = files.clone();
+            files.insert(name.clone(), Some(damaged));
+            let why =
+                "if a file is damaged, an error is correct. A wrong or an outdated value is not.";
+            let mut store = Store::new(trial, files, why, hints::CHECKSUM)?;
+            store.timeline = vec![
+                "The commands were: set a old, set a new, set b last".into(),
+                format!(
+                    "Then the disk changed one bit in {}, at offset {offset}.",
+                    name.display()
+                ),
+            ];
+            let output = store.run(&["get", "a"])?;
+            let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
+            if !is_error && !Reply::value(Some("new")).matches(&output) {
+                return Err(store.wrong_output("\"new\", or an exit code other than 0", &output));
+            }
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,239 @@
+//! The stages with crashes.
+//!
+//! They record the system calls of the program, compute which files a crash at each call may leave, and start the program on these files.
+
+use std::collections::{BTreeMap, HashSet};
+
+use super::calls::{self, Kernel};
+use super::disk::{Change, Disk, Version};
+use super::hints;
+use super::store::{Files, OVERWRITES, Reply, Store, for_shell, large, size};
+use crate::{Hint, Outcome, Stop, Trial};
+
+/// For each key, the values that it may have after a crash.
+type Allowed<'a> = BTreeMap<&'a str, Vec<Option<&'a str>>>;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Crash {
+    /// Everything that the program has written survives.
+    Kill,
+    /// Only synced contents survive.
+    Power,
+    /// Only the first part of a write survives.
+    TornWrite,
+    /// Only synced contents survive, and only names whose directory was synced.
+    FileNames,
+}
+
+const SMALL_COMMANDS: &[&[&str]] = &[&["set", "a", "1"], &["set", "b", "2"], &["rm", "a"]];
+
+pub(super) fn killed(trial: &Trial) -> Outcome {
+    crash_during_all(trial, Crash::Kill)
+}
+
+pub(super) fn power(trial: &Trial) -> Outcome {
+    crash_during_all(trial, Crash::Power)
+}
+
+pub(super) fn torn_write(trial: &Trial) -> Outcome {
+    crash_during_all(trial, Crash::TornWrite)
+}
+
+pub(super) fn file_names(trial: &Trial) -> Outcome {
+    crash_during_all(trial, Crash::FileNames)
+}
+
+/// Tests crashes during the first commands on a new store, and during a compaction.
+fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
+    let mut count = crash_during(trial, crash, Files::new(), Allowed::new(), SMALL_COMMANDS)?;
+    let (files, number) = before_compaction(trial)?;
+    let (old, new) = (large(number - 1), large(number));
+    let allowed = Allowed::from([("old", vec![Some("1")]), ("a", vec![Some(old.as_str())])]);
+    count += crash_during(trial, crash, files, allowed, &[&["set", "a", &new]])?;
+    Ok(Some(format!("{count} crashes")))
+}
+
+/// Overwrites a key until the directory shrinks. Returns the files before the last overwrite, and its number.
+fn before_compaction(trial: &Trial) -> Outcome<(Files, usize)> {
+    let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
+    store.set("old", "1")?;
+    store.overwrite(1)?;
+    let (mut before, mut number) = (store.files()?, 2);
+    loop {
+        store.overwrite(number)?;
+        let after = store.files()?;
+        if size(&after) < size(&before) || number == OVERWRITES {
+            return Ok((before, number));
+        }
+        (before, number) = (after, number + 1);
+    }
+}
+
+/// Runs `commands` on `files`, whose keys have the `allowed` values, and tests all crashes. Returns their number.
+fn crash_during<'a>(
+    trial: &'a Trial,
+    crash: Crash,
+    files: Files,
+    allowed: Allowed<'a>,
+    commands: &[&[&'a str]],
+) -> Outcome<usize> {
+    let mut test = Test {
+        trial,
+        crash,
+        disk: Disk::new(&files, crash == Crash::FileNames),
+        timeline: Vec::new(),
+        tested: HashSet::new(),
+        allowed,
+    };
+    if !files.is_empty() {
+        test.timeline
+            .push("The store contained the keys old and a, and many old values of a.".into());
+    }
+    let mut store = Store::new(trial, files, "this command must work.", hints::LOG)?;
+    for command in commands {
+        let (key, value) = (command[1], command.get(2).copied());
+        let changes = record(trial, &mut store, command, test.disk.clone())?;
+        test.timeline.push(for_shell(command));
+        test.allowed.entry(key).or_insert(vec![None]).push(value);
+        for change in &changes {
+            test.timeline
+                .push(format!("    {}", test.disk.describe(change)));
+            test.crash_within(change)?;
+            test.disk.apply(change);
+            test.crash_now()?;
+        }
+        test.timeline.push("    exit code 0".into());
+        test.allowed.insert(key, vec![value]);
+        test.crash_now()?;
+    }
+    Ok(test.tested.len())
+}
+
+/// Runs `command` under `strace`, and returns its changes to `disk`.
+fn record(
+    trial: &Trial,
+    store: &mut Store<'_>,
+    command: &[&str],
+    mut disk: Disk,
+) -> Outcome<Vec<Change>> {
+    let log = tempfile::NamedTempFile::new()?;
+    let option = format!("-o{}", log.path().display());
+    let output = store.run_as(
+        trial
+            .program
+            .under_strace(&[calls::OPTIONS, &[&option]].concat()),
+        command,
+    )?;
+    let log = std::fs::read_to_string(log.path())?;
+    if log.is_empty() {
+        let advice = "in a container, allow ptrace: `docker run --cap-add SYS_PTRACE`";
+        return Err(Stop::CannotTest(format!(
+            "strace does not work: {}; {advice}",
+            output.stderr.trim()
+        )));
+    }
+    store.check(&output, &[Reply::silent(0)])?;
+    let mut kernel = Kernel::new(store.path());
+    let mut changes = Vec::new();
+    for call in calls::parse(&log) {
+        if let Some(change) = kernel.change(&call, &disk) {
+            disk.apply(&change);
+            changes.push(change);
+        }
+    }
+    if disk.files(Version::Written, Version::Written) != store.files()? {
+        return Err(Stop::CannotTest(
+            "your program changes files in a way that this stage cannot follow: for example with mmap, io_uring, links or a file copy.\n\
+             This is not a mistake. To be tested, use only write, truncate, rename and delete, and only files in the current directory."
+                .into(),
+        ));
+    }
+    Ok(changes)
+}
+
+/// The crashes during one sequence of commands.
+struct Test<'a> {
+    trial: &'a Trial,
+    crash: Crash,
+    disk: Disk,
+    allowed: Allowed<'a>,
+    timeline: Vec<String>,
+    /// Many crashes leave the same files, and each case is tested only once.
+    tested: HashSet<(Files, Allowed<'a>)>,
+}
+
+impl Test<'_> {
+    fn crash_now(&mut self) -> Outcome<()> {
+        use Version::{Synced, Written};
+        let contents = "The power failed. The disk lost the bytes that were not synced.";
+        let names =
+            "The power failed. The disk lost the changes of directories that were not synced.";
+        let cases = match self.crash {
+            Crash::Kill => vec![(Written, Written, "The process was killed.", hints::KILLED)],
+            Crash::Power => vec![
+                (Written, Synced, contents, hints::SYNC),
+                (Synced, Synced, names, hints::DIRECTORY_SYNC),
+            ],
+            Crash::FileNames => vec![(Synced, Synced, names, hints::DIRECTORY_SYNC)],
+            Crash::TornWrite => vec![],
+        };
+        for (names, contents, event, hint) in cases {
+            self.recover(self.disk.files(names, contents), event, hint)?;
+        }
+        Ok(())
+    }
+
+    fn crash_within(&mut self, change: &Change) -> Outcome<()> {
+        let (
+            Crash::TornWrite,
+            Change::Write {
+                file, offset, data, ..
+            },
+        ) = (self.crash, change)
+        else {
+            return Ok(());
+        };
+        for length in [data.len() / 2, 1, data.len().saturating_sub(1)] {
+            let mut disk = self.disk.clone();
+            disk.write(*file, *offset, &data[..length.min(data.len())]);
+            let event = format!(
+                "The power failed. Only the first {length} bytes of this write reached the disk."
+            );
+            self.recover(
+                disk.files(Version::Written, Version::Written),
+                &event,
+                hints::TORN_WRITE,
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Starts the program on the `files` that a crash has left.
+    fn recover(&mut self, files: Files, event: &str, hint: Hint) -> Outcome<()> {
+        if !self.tested.insert((files.clone(), self.allowed.clone())) {
+            return Ok(());
+        }
+        let sizes = files.iter().filter_map(|(name, bytes)| {
+            Some(format!(
+                "{} ({} bytes)",
+                name.display(),
+                bytes.as_ref()?.len()
+            ))
+        });
+        let left = sizes.reduce(|list, file| format!("{list}, {file}"));
+        let why = "a command that has exited must not be lost. An interrupted command must take effect completely or not at all.";
+        let mut store = Store::new(self.trial, files, why, hint)?;
+        store.timeline = self.timeline[self.timeline.len().saturating_sub(15)..].to_vec();
+        store.timeline.push(event.to_owned());
+        store.timeline.push(format!(
+            "These files were left, and are in the directory below: {}",
+            left.as_deref().unwrap_or("none")
+        ));
+        for (key, values) in &self.allowed {
+            store.get(key, values)?;
+        }
+        store.why = "after a crash, the store must accept new values, and find them again.".into();
+        store.set("new", "1")?;
+        store.get("new", &[Some("1")])
+    }
+}

@@ -1,0 +1,268 @@
+//! Runs the learner's program in a directory, and remembers the commands for a failure.
+
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+use std::time::Duration;
+use std::{fmt, fs, io};
+
+use tempfile::TempDir;
+
+use crate::{Failure, Hint, Outcome, Output, Process, Status, Stop, Trial, quote};
+
+/// The contents of a directory: relative paths, and the bytes of a file or `None` for a subdirectory.
+pub(super) type Files = BTreeMap<PathBuf, Option<Vec<u8>>>;
+
+/// After this number of calls of [`Store::overwrite`], a store must have compacted its files.
+pub(super) const OVERWRITES: usize = 100;
+
+const LARGE_LENGTH: usize = 100_000;
+const TIME_LIMIT: Duration = Duration::from_secs(30);
+
+/// Returns a value of 100 kB: `number` with leading zeros.
+pub(super) fn large(number: usize) -> String {
+    let digits = number.to_string();
+    "0".repeat(LARGE_LENGTH - digits.len()) + &digits
+}
+
+/// Returns the bytes in all files.
+pub(super) fn size(files: &Files) -> usize {
+    files.values().flatten().map(Vec::len).sum()
+}
+
+/// Returns the arguments for a shell.
+pub(super) fn for_shell(arguments: &[&str]) -> String {
+    let word = |word: &&str| match word.len() {
+        LARGE_LENGTH => format!(
+            "\"$(printf %0{LARGE_LENGTH}d {})\"",
+            word.trim_start_matches('0')
+        ),
+        _ if word.contains(char::is_control) => format!("$'{}'", word.escape_default()),
+        _ => quote(word),
+    };
+    arguments.iter().map(word).collect::<Vec<_>>().join(" ")
+}
+
+/// The standard output and the exit code of a correct program.
+pub(super) struct Reply {
+    stdout: String,
+    code: i32,
+}
+
+impl Reply {
+    pub(super) fn silent(code: i32) -> Self {
+        let stdout = String::new();
+        Self { stdout, code }
+    }
+
+    pub(super) fn not_found(code: i32) -> Self {
+        let stdout = "Key not found\n".to_owned();
+        Self { stdout, code }
+    }
+
+    /// Returns the reply of `get`.
+    pub(super) fn value(value: Option<&str>) -> Self {
+        let stdout = value.map(|value| format!("{value}\n"));
+        stdout.map_or(Self::not_found(0), |stdout| Self { stdout, code: 0 })
+    }
+
+    pub(super) fn matches(&self, output: &Output) -> bool {
+        output.status == Status::Code(self.code) && output.stdout == self.stdout
+    }
+}
+
+impl fmt::Display for Reply {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            formatter,
+            "{}, exit code {}",
+            shown(&self.stdout),
+            self.code
+        )
+    }
+}
+
+/// Returns `stdout` in quotes. Of a long text, it shows only the end.
+fn shown(stdout: &str) -> String {
+    let line = stdout.strip_suffix('\n').unwrap_or(stdout);
+    let text = match line.char_indices().rev().nth(60) {
+        Some((start, _)) => format!(
+            "{} bytes that end with {:?}",
+            line.len(),
+            &line[line.ceil_char_boundary(start + 50)..]
+        ),
+        None => format!("{line:?}"),
+    };
+    match stdout {
+        "" => "no output".to_owned(),
+        _ if line == stdout => format!("{text} without a line break at the end"),
+        _ => text,
+    }
+}
+
+/// The learner's program with a directory of its own.
+pub(super) struct Store<'a> {
+    trial: &'a Trial,
+    directory: TempDir,
+    /// The files before the first command.
+    initial: Files,
+    /// The following fields become those of the [`Failure`].
+    pub(super) timeline: Vec<String>,
+    pub(super) commands: Vec<String>,
+    pub(super) why: String,
+    pub(super) hint: Hint,
+}
+
+impl<'a> Store<'a> {
+    pub(super) fn empty(trial: &'a Trial, why: &str, hint: Hint) -> io::Result<Self> {
+        Self::new(trial, Files::new(), why, hint)
+    }
+
+    pub(super) fn new(trial: &'a Trial, files: Files, why: &str, hint: Hint) -> io::Result<Self> {
+        let directory = tempfile::tempdir_in(trial.directory.canonicalize()?)?;
+        write_files(&files, directory.path())?;
+        Ok(Self {
+            trial,
+            directory,
+            initial: files,
+            timeline: Vec::new(),
+            commands: Vec::new(),
+            why: why.to_owned(),
+            hint,
+        })
+    }
+
+    /// Returns the path of the directory, without symbolic links.
+    pub(super) fn path(&self) -> &Path {
+        self.directory.path()
+    }
+
+    /// Returns the current contents of the directory.
+    pub(super) fn files(&self) -> io::Result<Files> {
+        let mut files = Files::new();
+        let mut directories = vec![PathBuf::new()];
+        while let Some(directory) = directories.pop() {
+            for entry in fs::read_dir(self.path().join(&directory))? {
+                let entry = entry?;
+                let name = directory.join(entry.file_name());
+                if entry.file_type()?.is_dir() {
+                    directories.push(name.clone());
+                    files.insert(name, None);
+                } else {
+                    files.insert(name, Some(fs::read(entry.path())?));
+                }
+            }
+        }
+        Ok(files)
+    }
+
+    pub(super) fn run(&mut self, arguments: &[&str]) -> io::Result<Output> {
+        self.run_as(self.trial.program.command(), arguments)
+    }
+
+    /// Runs `program`, which starts the learner's program in some way.
+    pub(super) fn run_as(
+        &mut self,
+        mut program: Command,
+        arguments: &[&str],
+    ) -> io::Result<Output> {
+        self.commands.push(self.command_line(arguments));
+        Process::run(program.args(arguments).current_dir(self.path()), TIME_LIMIT)
+    }
+
+    /// Runs the program with a limit of 64 KiB on the size of files.
+    pub(super) fn run_with_small_disk(&mut self, arguments: &[&str]) -> io::Result<Output> {
+        let line = format!(
+            "(trap '' XFSZ; ulimit -f 64; {})",
+            self.command_line(arguments)
+        );
+        self.commands.push(format!("{line}; echo \"exit code $?\""));
+        Process::run(
+            Command::new("bash")
+                .args(["-c", &line])
+                .current_dir(self.path()),
+            TIME_LIMIT,
+        )
+    }
+
+    fn command_line(&self, arguments: &[&str]) -> String {
+        let line = format!("{} {}", self.trial.program, for_shell(arguments));
+        line.trim_end().to_owned()
+    }
+
+    /// Runs the program, and fails unless it gives one of the `allowed` replies.
+    pub(super) fn expect(&mut self, arguments: &[&str], allowed: &[Reply]) -> Outcome<()> {
+        let output = self.run(arguments)?;
+        self.check(&output, allowed)
+    }
+
+    pub(super) fn check(&mut self, output: &Output, allowed: &[Reply]) -> Outcome<()> {
+        if allowed.iter().any(|reply| reply.matches(output)) {
+            return Ok(());
+        }
+        let allowed: Vec<_> = allowed.iter().map(Reply::to_string).collect();
+        Err(self.wrong_output(&allowed.join("\nor "), output))
+    }
+
+    pub(super) fn set(&mut self, key: &str, value: &str) -> Outcome<()> {
+        self.expect(&["set", key, value], &[Reply::silent(0)])
+    }
+
+    /// Fails unless the key has one of the `allowed` values.
+    pub(super) fn get(&mut self, key: &str, allowed: &[Option<&str>]) -> Outcome<()> {
+        let allowed: Vec<_> = allowed.iter().copied().map(Reply::value).collect();
+        self.expect(&["get", key], &allowed)
+    }
+
+    /// Sets the key `a` to a [`large`] value. The numbers count up from 1, and a failure shows all these commands as one loop.
+    pub(super) fn overwrite(&mut self, number: usize) -> Outcome<()> {
+        let output = self.run(&["set", "a", &large(number)])?;
+        self.commands.truncate(self.commands.len() - number.min(2));
+        let set = format!(
+            "{} set a \"$(printf %0{LARGE_LENGTH}d $i)\"",
+            self.trial.program
+        );
+        self.commands
+            .push(format!("for i in $(seq {number}); do {set}; done"));
+        self.check(&output, &[Reply::silent(0)])
+    }
+
+    /// Returns the failure for the `output` of the last command.
+    pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
+        let mut got = format!("{}, {}", shown(&output.stdout), output.status);
+        let errors: Vec<_> = output
+            .stderr
+            .lines()
+            .filter(|line| !line.is_empty())
+            .collect();
+        for line in &errors[errors.len().saturating_sub(5)..] {
+            got += &format!("\nstandard error: {line:.150}");
+        }
+        if let Some(last) = self.commands.last_mut() {
+            *last += "; echo \"exit code $?\"";
+        }
+        self.failure(expected, &got)
+    }
+
+    /// Returns a failure, and stores the files on which its commands run.
+    pub(super) fn failure(&self, expected: &str, got: &str) -> Stop {
+        if let Err(error) = write_files(&self.initial, &self.trial.directory) {
+            return error.into();
+        }
+        Stop::from(Failure {
+            timeline: self.timeline.clone(),
+            commands: self.commands.clone(),
+            expected: expected.to_owned(),
+            got: got.to_owned(),
+            why: self.why.clone(),
+            hint: self.hint,
+        })
+    }
+}
+
+fn write_files(files: &Files, directory: &Path) -> io::Result<()> {
+    files.iter().try_for_each(|(name, bytes)| match bytes {
+        Some(bytes) => fs::write(directory.join(name), bytes),
+        None => fs::create_dir(directory.join(name)),
+    })
+}
