@@ -61,3 +61,8 @@ fn no_data_is_kept_after_the_process_exits() {
     assert_eq!(rm.status.code(), Some(1));
     assert_eq!(stdout(&rm), "Key not found\n");
 }
+
+#[test]
+fn passes_the_stages_of_the_lesson() {
+    lesson::run::assert_passes("1", &[env!("CARGO_BIN_EXE_kvs-1")]);
+}

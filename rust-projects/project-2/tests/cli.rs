@@ -112,3 +112,8 @@ fn overwriting_a_key_does_not_fill_the_disk() {
         "{total} bytes for one value"
     );
 }
+
+#[test]
+fn passes_the_stages_of_the_lesson() {
+    lesson::run::assert_passes("2", &[env!("CARGO_BIN_EXE_kvs-2")]);
+}

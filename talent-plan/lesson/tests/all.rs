@@ -65,8 +65,7 @@ fn solution(
     }
     let directory = tempfile::tempdir().expect("a temporary directory");
     let solved = [lesson.earlier(), vec![lesson]].concat();
-    let repository =
-        Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
+    Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
     if let Some(bug) = bug {
         let path = directory.path().join(&bug.file);
         let source = fs::read_to_string(&path).expect("the file of the bug");
@@ -79,6 +78,15 @@ fn solution(
         );
         fs::write(path, source.replace(&bug.old, &bug.new)).expect("a writable file");
     }
+    // With -S, Python starts faster, and finds only its standard library.
+    let settings = directory.path().join("lesson.toml");
+    let text = fs::read_to_string(&settings).expect("the settings");
+    fs::write(
+        settings,
+        text.replace(r#"["python3","#, r#"["python3", "-S","#),
+    )
+    .expect("a writable file");
+    let repository = Repository::open(directory.path()).expect("a repository");
     let program = repository.build().expect("the solution builds");
     Some((directory, program))
 }
