@@ -183,7 +183,7 @@ impl Drop for Process {
 }
 
 /// Returns `root` and all its descendants, parents first.
-fn with_descendants(root: Pid) -> Vec<Pid> {
+pub(crate) fn with_descendants(root: Pid) -> Vec<Pid> {
     let child_and_parent = |entry: io::Result<fs::DirEntry>| {
         let entry = entry.ok()?;
         let child = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;

@@ -184,6 +184,9 @@ lesson_tests! {
     milestone_2: "2",
 
     // Milestones 3 to 5
+    server_3: "3",
+    server_4: "4",
+    server_5: "5",
 
     // Raft
 

@@ -1,6 +1,7 @@
 //! All lessons, with their stages.
 
 mod command_line;
+pub mod server;
 
 use crate::Stage;
 
@@ -23,7 +24,7 @@ const GROUPS: &[&[Lesson]] = &[
     // Milestones 1 and 2
     command_line::LESSONS,
     // Milestones 3 to 5
-
+    server::LESSONS,
     // Raft
 
     // Percolator

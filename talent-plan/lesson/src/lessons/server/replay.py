@@ -1,0 +1,108 @@
+"""Repeats the steps of a stage that failed. The steps are at the end of this file, and you can change them."""
+import os, resource, shutil, signal, socket, subprocess, time
+
+clients, events, server, port = {}, [], None, None
+
+
+class Wrong(Exception):
+    pass
+
+
+def show(data):
+    return repr(data[:80]) + ("..." if len(data) > 80 else "")
+
+
+def start(command):
+    """Starts the server in the directory `data`."""
+    global server, port
+    with socket.create_server(("127.0.0.1", 0)) as unused:
+        port = unused.getsockname()[1]
+    events.append(f"start {command} --addr 127.0.0.1:{port}")
+    server = subprocess.Popen(f"exec {command} --addr 127.0.0.1:{port}", shell=True, cwd="data", start_new_session=True)
+
+
+def kill():
+    events.append("kill -9")
+    if server.poll() is None:
+        os.killpg(server.pid, signal.SIGKILL)
+    server.wait()
+    clients.clear()
+
+
+def connect(client):
+    deadline = time.monotonic() + 20
+    while server.poll() is None and time.monotonic() < deadline:
+        try:
+            connection = socket.create_connection(("127.0.0.1", port), timeout=10)
+        except OSError:
+            time.sleep(0.01)
+            continue
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, True)
+        clients[client] = connection, connection.makefile("rb")
+        return
+    raise Wrong(f"client {client} cannot connect")
+
+
+def close(client):
+    events.append(f"client {client} disconnects")
+    for part in clients.pop(client):
+        part.close()
+
+
+def send(client, data):
+    events.append(f"client {client} sends {show(data)}")
+    try:
+        clients[client][0].sendall(data)
+    except OSError as error:
+        events.append(f"client {client}: {error}")
+
+
+def receive(client):
+    """Returns one reply, or no bytes if the server has closed the connection."""
+    stream = clients[client][1]
+    try:
+        reply = stream.readline()
+        if reply.startswith(b"$") and reply[1:].strip().isdigit():
+            reply += stream.read(int(reply[1:]) + 2)
+    except socket.timeout:
+        raise Wrong(f"client {client} gets no complete reply in 10 s") from None
+    except ConnectionError:
+        reply = b""
+    events.append(f"client {client} gets {show(reply)}" if reply else f"the server disconnects client {client}")
+    return reply
+
+
+def expect(group, replies):
+    """Checks that the clients get these replies, in any order. The reply - stands for any error."""
+    got = [receive(client) for client in group]
+    got = [b"-" if reply.startswith(b"-") and replies == [b"-"] else reply for reply in got]
+    if sorted(got) != sorted(replies):
+        raise Wrong(f"expected {', '.join(map(show, replies))}, got {', '.join(map(show, got))}")
+
+
+def shell(command):
+    """Runs a command. $PORT is the port of the server."""
+    done = subprocess.run(command, shell=True, env={**os.environ, "PORT": str(port)}, capture_output=True, text=True)
+    events.append(f"$ {command}\n{done.stdout}{done.stderr}".rstrip())
+
+
+def replay(steps, attempts):
+    """Runs the steps until a reply is wrong, and prints the last events. A race may need several attempts."""
+    limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
+    resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 8192), limit))
+    for _ in range(attempts):
+        shutil.rmtree("data", ignore_errors=True)
+        os.mkdir("data")
+        events.clear()
+        try:
+            steps()
+        except Wrong as wrong:
+            time.sleep(0.2)  # The server may still be printing an error.
+            print(*events[-20:], f"WRONG: {wrong}", sep="\n")
+            return
+        finally:
+            kill()
+    print(*events[-20:], sep="\n")
+
+
+def steps():

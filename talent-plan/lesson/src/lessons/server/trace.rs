@@ -1,0 +1,221 @@
+//! Finds the order of requests, writes, syncs and replies in the output of `strace`.
+//!
+//! `strace` prints the start of a call before the call runs, and its end before the thread continues.
+//! So if one call causes another one, the end of the first is on an earlier line than the start of the second.
+
+use std::collections::{HashMap, HashSet};
+
+/// The value of the option `-e` for all calls that [`Trace::parse`] needs. A `?` allows that the machine does not have the call.
+pub(super) const CALLS: &str = "trace=read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg,fsync,fdatasync,sync,syncfs,msync,?open,openat,?io_uring_setup";
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Kind {
+    Receive,
+    Send,
+    Write,
+    Sync,
+}
+
+/// A system call on a socket or on a file of the store.
+#[derive(Debug)]
+pub(super) struct Call {
+    kind: Kind,
+    /// The socket or the path of the file. It is empty for a sync of all files.
+    target: String,
+    /// The arguments, as `strace` printed them.
+    pub(super) text: String,
+    /// The numbers of the lines on which the call starts and ends.
+    pub(super) start: usize,
+    pub(super) end: usize,
+}
+
+/// The calls of a server, in the order of their starts.
+#[derive(Default)]
+pub(super) struct Trace {
+    calls: Vec<Call>,
+    /// The files that were opened with `O_SYNC` or `O_DSYNC`. Each write to them is also a sync.
+    pub(super) synchronous: HashSet<String>,
+    /// A technique of the server that hides writes or syncs from `strace`.
+    pub(super) hidden_by: Option<&'static str>,
+}
+
+impl Trace {
+    /// Parses the output of `strace -f -y`. `data` is a part of the paths of all files of the store.
+    pub(super) fn parse(output: &str, data: &str) -> Self {
+        let mut trace = Self::default();
+        let mut unfinished = HashMap::new();
+        for (number, line) in output.lines().enumerate() {
+            let (thread, text) = line.split_once(' ').unwrap_or_default();
+            let text = text.trim_start();
+            if let Some(first) = text.strip_suffix(" <unfinished ...>") {
+                unfinished.insert(thread, (number, first));
+            } else if let Some((_, rest)) = text.split_once(" resumed>") {
+                if let Some((start, first)) = unfinished.remove(thread) {
+                    trace.add(format!("{first}{rest}"), start, number, data);
+                }
+            } else {
+                trace.add(text.to_owned(), number, number, data);
+            }
+        }
+        for (start, first) in unfinished.into_values() {
+            trace.add(first.to_owned(), start, usize::MAX, data);
+        }
+        trace.calls.sort_by_key(|call| call.start);
+        trace
+    }
+
+    fn add(&mut self, text: String, start: usize, end: usize, data: &str) {
+        let between = |text: &str| Some(text.split_once('<')?.1.split_once('>')?.0.to_owned());
+        let name = text.split('(').next().unwrap_or_default();
+        let result = text.rsplit_once(" = ").map_or("", |(_, result)| result);
+        let target = between(&text).unwrap_or_default();
+        let (is_socket, is_file) = (target.starts_with("socket:"), target.contains(data));
+        let mut push = |kind, target: &str| {
+            let (target, text) = (target.to_owned(), text.clone());
+            self.calls.push(Call {
+                kind,
+                target,
+                text,
+                start,
+                end,
+            });
+        };
+        match name {
+            _ if result.starts_with('-') => {}
+            "msync" => self.hidden_by = Some("memory-mapped files"),
+            "io_uring_setup" => self.hidden_by = Some("io_uring"),
+            "open" | "openat" if text.contains("O_SYNC") || text.contains("O_DSYNC") => {
+                self.synchronous.extend(between(result));
+            }
+            "open" | "openat" => {}
+            "sync" | "syncfs" => push(Kind::Sync, ""),
+            "fsync" | "fdatasync" => push(Kind::Sync, &target),
+            "read" | "readv" | "recvfrom" | "recvmsg" => {
+                if is_socket && result.parse().is_ok_and(|bytes: usize| bytes > 0) {
+                    push(Kind::Receive, &target);
+                }
+            }
+            _ if is_socket => push(Kind::Send, &target),
+            _ if is_file => {
+                push(Kind::Write, &target);
+                if text.contains("RWF_DSYNC") || text.contains("RWF_SYNC") {
+                    self.synchronous.insert(target);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn of(&self, kind: Kind) -> impl Iterator<Item = &Call> {
+        self.calls.iter().filter(move |call| call.kind == kind)
+    }
+
+    /// Returns the last read of each request and the first write of its reply, in the order of the replies.
+    ///
+    /// It leaves out the first request of each connection, which must be a PING. A client must wait for each reply.
+    pub(super) fn exchanges(&self) -> Vec<(&Call, &Call)> {
+        let (mut requests, mut greeted) = (HashMap::new(), HashSet::new());
+        let mut exchanges = Vec::new();
+        // A read may start long before its bytes arrive.
+        let mut calls: Vec<_> = self.of(Kind::Receive).chain(self.of(Kind::Send)).collect();
+        calls.sort_by_key(|call| match call.kind {
+            Kind::Receive => call.end,
+            _ => call.start,
+        });
+        for call in calls {
+            let bytes = call.text.split_once('"').unwrap_or_default().1;
+            if call.kind == Kind::Receive {
+                requests.insert(&call.target, call);
+            } else if bytes.starts_with(['+', ':', '$'])
+                && let Some(request) = requests.remove(&call.target)
+                && !greeted.insert(&call.target)
+            {
+                exchanges.push((request, call));
+            }
+        }
+        exchanges
+    }
+
+    /// Returns the first write to a socket that contains `text`.
+    pub(super) fn first_send_of(&self, text: &str) -> Option<&Call> {
+        self.of(Kind::Send).find(|call| call.text.contains(text))
+    }
+
+    /// Returns what the server did wrong between two lines, or `None` if it wrote to a file and then synced this file.
+    pub(super) fn missing_step(&self, from: usize, to: usize) -> Option<&'static str> {
+        let writes = self.of(Kind::Write);
+        let mut problem = "the server had not written to a file after it read the request";
+        for write in writes.filter(|write| write.start > from && write.end < to) {
+            let covers = |sync: &&Call| {
+                sync.start > write.end && (sync.target.is_empty() || sync.target == write.target)
+            };
+            problem = match self.of(Kind::Sync).find(covers) {
+                _ if self.synchronous.contains(&write.target) => return None,
+                Some(sync) if sync.end < to => return None,
+                Some(sync) if sync.start < to => "the sync of the file had not finished",
+                _ => "the server had written to a file, but had not synced this file afterwards",
+            };
+        }
+        Some(problem)
+    }
+
+    /// Returns the number of syncs that start after the line `from`.
+    pub(super) fn syncs_after(&self, from: usize) -> usize {
+        let is_sync = |call: &&Call| match call.kind {
+            Kind::Write => self.synchronous.contains(&call.target),
+            kind => kind == Kind::Sync,
+        };
+        let syncs = self.calls.iter().filter(is_sync);
+        syncs.filter(|call| call.start > from).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the mistake of a server that makes `calls` between a SET and its reply.
+    fn mistake(calls: &str) -> Option<&'static str> {
+        let output = format!(
+            r#"1 read(4<socket:[9]>, "PING", 64) = 4
+1 write(4<socket:[9]>, "+PONG", 5) = 5
+1 read(4<socket:[9]>,  <unfinished ...>
+2 write(3</d/data/log>, "earlier", 7) = 7
+2 fsync(3</d/data/log>) = 0
+1 <... read resumed>"SET", 64) = 3
+{calls}
+1 write(4<socket:[9]>, "+OK", 3"#
+        );
+        let trace = Trace::parse(&output, "/data/");
+        let [(request, reply)] = trace.exchanges()[..] else {
+            panic!("one exchange");
+        };
+        trace.missing_step(request.end, reply.start)
+    }
+
+    const WRITE: &str = "1 write(3</d/data/log>, \"a\", 1) = 1";
+    const SYNC: &str = "2 fsync(3</d/data/log>) = 0 (DELAYED)";
+
+    #[test]
+    fn write_and_then_sync_is_durable() {
+        assert_eq!(mistake(&format!("{WRITE}\n{SYNC}")), None);
+    }
+
+    #[test]
+    fn write_to_a_synchronous_file_is_durable() {
+        let open = "1 openat(AT_FDCWD</d/data>, \"log\", O_WRONLY|O_DSYNC) = 3</d/data/log>";
+        assert_eq!(mistake(&format!("{open}\n{WRITE}")), None);
+    }
+
+    #[test]
+    fn early_unfinished_or_other_sync_is_not_enough() {
+        for calls in [
+            SYNC.to_owned(),
+            format!("{SYNC}\n{WRITE}"),
+            format!("{WRITE}\n2 fsync(3</d/data/log> <unfinished ...>"),
+            format!("{WRITE}\n2 fsync(5</d/data>) = 0"),
+        ] {
+            assert!(mistake(&calls).is_some(), "{calls}");
+        }
+    }
+}

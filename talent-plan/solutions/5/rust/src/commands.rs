@@ -1,0 +1,65 @@
+//! The commands of the server.
+
+use std::collections::HashMap;
+use std::io;
+
+use crate::resp::bulk;
+use crate::store::Store;
+
+/// Changes that are not on the disk yet. Each command sees the earlier changes.
+pub struct Batch<'a> {
+    store: &'a mut Store,
+    changes: HashMap<String, Option<String>>,
+}
+
+impl<'a> Batch<'a> {
+    pub fn new(store: &'a mut Store) -> Self {
+        let changes = HashMap::new();
+        Self { store, changes }
+    }
+
+    /// Executes a request. The caller may send the reply only after `write`.
+    pub fn execute(&mut self, request: &[String]) -> String {
+        let name = request.first().map(|name| name.to_uppercase());
+        match (name.as_deref(), request) {
+            (Some("PING"), [_]) => "+PONG\r\n".into(),
+            (Some("SET"), [_, key, value]) => {
+                self.changes.insert(key.clone(), Some(value.clone()));
+                "+OK\r\n".into()
+            }
+            (Some("GET"), [_, key]) => bulk(self.get(key)),
+            (Some("DEL"), [_, key]) if self.get(key).is_none() => ":0\r\n".into(),
+            (Some("DEL"), [_, key]) => {
+                self.changes.insert(key.clone(), None);
+                ":1\r\n".into()
+            }
+            (Some("INCR"), [_, key]) => match self.increment(key) {
+                Some(new) => format!(":{new}\r\n"),
+                None => "-ERR value is not an integer or out of range\r\n".into(),
+            },
+            _ => "-ERR unknown command or wrong number of arguments\r\n".into(),
+        }
+    }
+
+    /// Stores the changes. Returns when they are on the disk.
+    pub fn write(self) -> io::Result<()> {
+        if self.changes.is_empty() {
+            return Ok(());
+        }
+        self.store.write(self.changes.into_iter().collect())
+    }
+
+    fn get(&self, key: &str) -> Option<&str> {
+        match self.changes.get(key) {
+            Some(changed) => changed.as_deref(),
+            None => self.store.get(key),
+        }
+    }
+
+    fn increment(&mut self, key: &str) -> Option<i64> {
+        let old: i64 = self.get(key).unwrap_or("0").parse().ok()?;
+        let new = old.checked_add(1)?;
+        self.changes.insert(key.to_owned(), Some(new.to_string()));
+        Some(new)
+    }
+}
