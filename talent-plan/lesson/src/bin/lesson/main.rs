@@ -1,5 +1,6 @@
 //! `lesson`: the command line for learners.
 
+mod compare;
 mod hint;
 mod new;
 mod test;
@@ -36,6 +37,8 @@ enum Command {
     New(new::Arguments),
     /// Show a hint for the last failure: first a question, then the idea, then the solution
     Hint(hint::Arguments),
+    /// Measure your store and the project's under the same load
+    Compare(compare::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -44,6 +47,7 @@ fn main() -> ExitCode {
         None => test::run(&arguments.test),
         Some(Command::New(arguments)) => new::run(&arguments),
         Some(Command::Hint(arguments)) => hint::run(&arguments),
+        Some(Command::Compare(arguments)) => compare::run(&arguments),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error}");

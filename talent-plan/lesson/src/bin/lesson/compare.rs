@@ -1,0 +1,318 @@
+//! `lesson compare`: measures the learner's store and the project's under the same load.
+
+use std::fs;
+use std::io::Write;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Command, ExitCode, Stdio};
+use std::time::{Duration, Instant};
+
+use lesson::lessons::server::{Connection, Server, bulk, request};
+use lesson::repository::{DONE, Repository};
+use lesson::{Error, Lesson, Process, Program, Status, course, lessons};
+use serde_json::{Value, json};
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  lesson compare                        compare for the last milestone that you finished
+  lesson compare --lesson 3             use the load of milestone 3: one client
+  lesson compare --with ../old/kvs      compare with another version of your program")]
+pub(crate) struct Arguments {
+    /// The milestone, from 2 to 5 [default: the last one that you finished]
+    #[arg(long, value_name = "LESSON", value_parser = lessons::find)]
+    lesson: Option<&'static Lesson>,
+    /// An executable file to compare with [default: the project's program for the milestone]
+    #[arg(long, value_name = "PROGRAM")]
+    with: Option<String>,
+    /// Print one JSON object
+    #[arg(long)]
+    json: bool,
+}
+
+/// The load of a milestone, and the project's program for it.
+struct Load {
+    lesson: &'static str,
+    package: &'static str,
+    program: &'static str,
+    /// The number of connections. With 0, each operation is a run of the program.
+    clients: usize,
+    /// The number of writes, and also of reads. Each key is written four times.
+    operations: usize,
+    value_bytes: usize,
+}
+
+const LOADS: [Load; 4] = [
+    Load {
+        lesson: "2",
+        package: "project-2",
+        program: "kvs-2",
+        clients: 0,
+        operations: 128,
+        value_bytes: 16_000,
+    },
+    Load::server("3", "project-3", "kvs-server-3", 1),
+    Load::server("4", "project-4", "kvs-server-4", 8),
+    Load::server("5", "kvs-server", "kvs-server", 64),
+];
+
+/// The key for `--json` and the heading of each result of [`Load::measure`].
+const MEASURES: [(&str, &str); 5] = [
+    ("writes_per_second", "Writes per second (more is better)"),
+    ("reads_per_second", "Reads per second (more is better)"),
+    ("syncs_per_100_writes", "Syncs per 100 writes"),
+    ("bytes_on_disk", "Bytes on disk, including reserved space"),
+    ("open_ms", "Milliseconds to open the store and read a key"),
+];
+
+/// The length of the longer bar, in characters.
+const BAR: f64 = 40.0;
+
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
+    let repository = Repository::current()?;
+    let current = repository.current_lesson()?;
+    let finished = match repository.stage.as_str() {
+        DONE => Some(current),
+        _ => current.earlier().pop(),
+    };
+    let name = arguments.lesson.or(finished).map(|lesson| lesson.name);
+    let load = LOADS.iter().find(|load| Some(load.lesson) == name).ok_or(
+        "`lesson compare` works for milestones 2 to 5; finish milestone 2, or pass one of them with --lesson",
+    )?;
+    let yours = repository.build()?;
+    let path = match &arguments.with {
+        Some(path) if Path::new(path).is_file() => path.clone(),
+        Some(path) => return Err(format!("{path} is not a file; correct --with").into()),
+        None => load.build()?,
+    };
+    let other = Program::new(&[&path], Path::new(".")).ok_or("there is no program")?;
+    let name = path.rsplit('/').next().unwrap_or_default();
+    // The directory for temporary files may be in memory, where a sync takes no time.
+    fs::create_dir_all(repository.failures())?;
+    let measure = |program: &Program| {
+        eprintln!("Measuring {program} ...");
+        let directory = tempfile::tempdir_in(repository.failures())?;
+        load.measure(program, directory.path()).map_err(|error| {
+            let advice = format!("`lesson --lesson {}` tests your program", load.lesson);
+            Error::from(format!("cannot measure {program}: {error}\n{advice}"))
+        })
+    };
+    let results = [("yours", measure(&yours)?), (name, measure(&other)?)];
+    let text = match arguments.json {
+        true => load.to_json(&results).to_string(),
+        false => load.describe() + &plot(&results),
+    };
+    writeln!(command_line::stdout(), "{text}")?;
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The name of each program, and its values for [`MEASURES`].
+type Results<'a> = [(&'a str, [f64; MEASURES.len()]); 2];
+
+fn plot(results: &Results<'_>) -> String {
+    let width = results[0].0.len().max(results[1].0.len());
+    let mut text = String::new();
+    for (index, (_, heading)) in MEASURES.iter().enumerate() {
+        text += &format!("\n\n{heading}");
+        let longest = results[0].1[index].max(results[1].1[index]);
+        for (name, values) in results {
+            let value = values[index];
+            let bar = "█".repeat((value / longest * BAR).ceil() as usize);
+            text += &format!("\n  {name:width$} {value:9.0} {bar}");
+        }
+    }
+    text
+}
+
+impl Load {
+    const fn server(
+        lesson: &'static str,
+        package: &'static str,
+        program: &'static str,
+        clients: usize,
+    ) -> Self {
+        Self {
+            lesson,
+            package,
+            program,
+            clients,
+            operations: 2048,
+            value_bytes: 1000,
+        }
+    }
+
+    /// Builds the project's program, and returns its path.
+    fn build(&self) -> Result<String, Error> {
+        let (root, name) = (course::root()?, self.program);
+        eprintln!("Building {name}. The first time, this takes some minutes.");
+        let mut cargo = Command::new("cargo");
+        cargo.args(["build", "--release", "-p", self.package, "--bin", name]);
+        cargo.arg("--message-format=json-render-diagnostics");
+        let output = cargo.current_dir(&root).stderr(Stdio::inherit()).output();
+        let output = output.map(|output| output.stdout).unwrap_or_default();
+        let messages = serde_json::Deserializer::from_slice(&output).into_iter();
+        let executable = |message: Value| Some(message["executable"].as_str()?.to_owned());
+        let path = messages.map_while(Result::ok).find_map(executable);
+        Ok(path.ok_or_else(|| {
+            let root = root.display();
+            format!("cargo cannot build {name} in {root}; pass a program with --with")
+        })?)
+    }
+
+    fn describe(&self) -> String {
+        let sender = match self.clients {
+            0 => "one process for each".into(),
+            1 => "1 client".into(),
+            count => format!("{count} clients"),
+        };
+        let (count, bytes) = (self.operations, self.value_bytes);
+        format!(
+            "\nMilestone {}: {count} writes and {count} reads, {sender}. The data is {} values of {bytes} bytes.",
+            self.lesson,
+            count / 4
+        )
+    }
+
+    fn to_json(&self, results: &Results<'_>) -> Value {
+        let [yours, other] = results.map(|(name, values)| {
+            let mut object = json!({ "name": name });
+            for ((key, _), value) in MEASURES.iter().zip(values) {
+                object[key] = value.into();
+            }
+            object
+        });
+        json!({"lesson": self.lesson, "yours": yours, "other": other})
+    }
+
+    /// Returns the values for [`MEASURES`].
+    fn measure(&self, program: &Program, directory: &Path) -> Result<[f64; 5], Error> {
+        let plain = || program.command();
+        let mut store = Store::open(self, &plain, directory, self.clients)?;
+        let writes = self.operations as f64 / store.run(self.operations, true)?;
+        let reads = self.operations as f64 / store.run(self.operations, false)?;
+        let bytes = allocated_bytes(&store.data);
+        store.close();
+
+        let start = Instant::now();
+        let mut store = Store::open(self, &plain, directory, self.clients.min(1))?;
+        store.run(1, false)?;
+        let open = start.elapsed().as_secs_f64();
+        store.close();
+
+        // strace slows the program down, so the syncs are counted in a run of their own.
+        let calls = "trace=fsync,fdatasync,msync,sync,syncfs";
+        let options = ["--seccomp-bpf", "-A", "-o", "../syncs", "-e", calls];
+        let traced = || program.under_strace(&options);
+        let syncs = || {
+            let trace = fs::read_to_string(directory.join("syncs")).unwrap_or_default();
+            trace.matches("sync(").count() + trace.matches("syncfs(").count()
+        };
+        let mut store = Store::open(self, &traced, directory, self.clients)?;
+        let (before, count) = (syncs(), self.operations / 4);
+        store.run(count, true)?;
+        let syncs = (syncs() - before) as f64 * 100.0 / count as f64;
+        store.close();
+        Ok([writes, reads, syncs, bytes as f64, open * 1000.0])
+    }
+}
+
+/// A program under load. It has a server and connections only from milestone 3 on.
+struct Store<'a> {
+    load: &'a Load,
+    command: &'a dyn Fn() -> Command,
+    data: PathBuf,
+    server: Option<Server>,
+    connections: Vec<Connection>,
+}
+
+impl<'a> Store<'a> {
+    fn open(
+        load: &'a Load,
+        command: &'a dyn Fn() -> Command,
+        directory: &Path,
+        clients: usize,
+    ) -> Result<Self, Error> {
+        let (data, mut connections) = (directory.join("data"), Vec::new());
+        fs::create_dir_all(&data)?;
+        let start = || Server::start(command(), directory);
+        let mut server = (clients > 0).then(start).transpose()?;
+        while let Some(server) = server.as_mut().filter(|_| connections.len() < clients) {
+            let connection = server.connect();
+            let mut connection = connection.map_err(|error| error + &server.last_output())?;
+            connection.send(request(&["PING"]).as_bytes());
+            expect(&mut connection, "+PONG\r\n")?;
+            connections.push(connection);
+        }
+        Ok(Self {
+            load,
+            command,
+            data,
+            server,
+            connections,
+        })
+    }
+
+    /// Runs `count` writes or reads, and checks their results. Returns the time in seconds.
+    ///
+    /// Each client sends its next request when it has got its reply.
+    fn run(&mut self, count: usize, is_write: bool) -> Result<f64, Error> {
+        let (keys, clients) = (self.load.operations / 4, self.connections.len());
+        let key = |number: usize| format!("key{}", number % keys);
+        let value = "x".repeat(self.load.value_bytes);
+        let (name, value, reply, printed) = match is_write {
+            true => ("set", Some(&*value), "+OK\r\n".into(), ""),
+            false => ("get", None, bulk(&value), &*value),
+        };
+        let start = Instant::now();
+        for number in 0..count + clients {
+            let key = key(number);
+            if clients == 0 {
+                let mut command = (self.command)();
+                command.args([name, &key]).args(value);
+                let limit = Duration::from_secs(60);
+                let output = Process::run(command.current_dir(&self.data), limit)?;
+                if output.status != Status::Code(0) || output.stdout.trim_end() != printed {
+                    let (status, error) = (output.status, output.stderr.trim_end());
+                    return Err(format!("`{name} {key}` has a wrong result, {status}\n{error}").into());
+                }
+                continue;
+            }
+            let connection = &mut self.connections[number % clients];
+            if number >= clients {
+                expect(connection, &reply)?;
+            }
+            if number < count {
+                let name = name.to_uppercase();
+                let words: Vec<_> = [&*name, &key].into_iter().chain(value).collect();
+                connection.send(request(&words).as_bytes());
+            }
+        }
+        Ok(start.elapsed().as_secs_f64())
+    }
+
+    fn close(self) {
+        if let Some(server) = self.server {
+            server.kill();
+        }
+    }
+}
+
+fn expect(connection: &mut Connection, reply: &str) -> Result<(), Error> {
+    match connection.receive() {
+        Ok(got) if got == reply.as_bytes() => Ok(()),
+        Ok(got) => Err(format!("wrong reply {:.60}", got.escape_ascii().to_string()).into()),
+        Err(_) => Err("a request got no complete reply".into()),
+    }
+}
+
+/// Returns the disk space of the files below `directory`.
+fn allocated_bytes(directory: &Path) -> u64 {
+    // A compaction may remove a file at any time.
+    let size = |entry: fs::DirEntry| match entry.metadata() {
+        Ok(metadata) if metadata.is_dir() => allocated_bytes(&entry.path()),
+        Ok(metadata) => metadata.blocks() * 512,
+        Err(_) => 0,
+    };
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(size).sum()
+}
