@@ -178,3 +178,8 @@ fn both_programs_print_their_version() {
         format!("kvs-server-3 {version}\n")
     );
 }
+
+#[test]
+fn passes_the_stages_of_lesson_3() {
+    lesson::run::assert_passes("3", &[env!("CARGO_BIN_EXE_kvs-server-3")]);
+}

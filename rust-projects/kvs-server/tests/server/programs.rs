@@ -106,3 +106,8 @@ fn redis_cli_shows_the_help_from_the_server() {
         assert!(help.contains(expected), "no {expected} in {help}");
     }
 }
+
+#[test]
+fn passes_the_stages_of_lesson_5() {
+    lesson::run::assert_passes("5", &[env!("CARGO_BIN_EXE_kvs-server")]);
+}

@@ -273,7 +273,9 @@ impl<'a> Store<'a> {
                 let output = Process::run(command.current_dir(&self.data), limit)?;
                 if output.status != Status::Code(0) || output.stdout.trim_end() != printed {
                     let (status, error) = (output.status, output.stderr.trim_end());
-                    return Err(format!("`{name} {key}` has a wrong result, {status}\n{error}").into());
+                    return Err(
+                        format!("`{name} {key}` has a wrong result, {status}\n{error}").into(),
+                    );
                 }
                 continue;
             }
