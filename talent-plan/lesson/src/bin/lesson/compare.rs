@@ -60,7 +60,7 @@ const LOADS: [Load; 4] = [
 const MEASURES: [(&str, &str); 5] = [
     ("writes_per_second", "Writes per second (more is better)"),
     ("reads_per_second", "Reads per second (more is better)"),
-    ("syncs_per_100_writes", "Syncs per 100 writes"),
+    ("syncs_per_1000_writes", "Syncs per 1,000 writes"),
     ("bytes_on_disk", "Bytes on disk, including reserved space"),
     ("open_ms", "Milliseconds to open the store and read a key"),
 ];
@@ -210,7 +210,7 @@ impl Load {
         let mut store = Store::open(self, &traced, directory, self.clients)?;
         let (before, count) = (syncs(), self.operations / 4);
         store.run(count, true)?;
-        let syncs = (syncs() - before) as f64 * 100.0 / count as f64;
+        let syncs = (syncs() - before) as f64 * 1000.0 / count as f64;
         store.close();
         Ok([writes, reads, syncs, bytes as f64, open * 1000.0])
     }

@@ -8,8 +8,8 @@ use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::running::bulk;
 use super::session::{Client, ERROR, NULL, OK, PONG, Rule, Session};
-use super::trace::{CALLS, Trace};
-use crate::{Hint, Outcome, Process, Stop, Trial, quote};
+use super::trace::{CALLS, Call, Trace};
+use crate::{Hint, Outcome, Process, Status, Stop, Trial, quote};
 
 /// Makes each sync take 200 ms longer. Then requests arrive during a sync, whatever the speed of the disk.
 const SLOW_SYNCS: &str = "inject=fsync,fdatasync,sync,syncfs:delay_enter=200000";
@@ -155,7 +155,7 @@ fn start_traced<'a>(
     check.arg("-f").args(&options);
     check.args(["-o", "/dev/null", "true"]);
     let output = Process::run(&mut check, Duration::from_secs(60))?;
-    if output.status != crate::Status::Code(0) {
+    if output.status != Status::Code(0) {
         return Err(Stop::CannotTest(format!(
             "strace does not work here: {}; install version 5.3 or later, and allow ptrace",
             output.stderr.trim_end()
@@ -187,35 +187,29 @@ fn cannot_follow(technique: &str) -> Stop {
     ))
 }
 
-/// Returns the failure for a reply that was sent too early. The script prints the calls up to the first line that matches `reply`.
-fn too_early(session: &mut Session<'_>, trace: &Trace, got: &str, reply: &str) -> Stop {
+/// Checks that the server wrote to a file and synced it between `request` and `reply`.
+fn check_order(
+    session: &mut Session<'_>,
+    trace: &Trace,
+    request: &Call,
+    reply: &Call,
+) -> Outcome<()> {
+    let Some(got) = trace.missing_step(request, reply) else {
+        return Ok(());
+    };
     if let Some(technique) = trace.hidden_by {
-        return cannot_follow(technique);
+        return Err(cannot_follow(technique));
     }
-    let calls = "grep -E 'socket:|/data/|resumed' trace | grep -v -e open -e EAGAIN";
-    session.add_command(&format!(
-        "{calls} | sed 's|<[^<]*/data/|<|; /{reply}/q' | tail -n 8 | cut -c 1-120"
-    ));
-    session.fail(
-        "a write to a file, a sync of this file, and then the reply",
-        got,
-    )
+    session.show_trace(trace.story(request, reply));
+    let expected = "a write to a file, a sync of this file, and then the reply";
+    Err(session.fail(expected, got))
 }
 
-/// Checks that each of the first `count` replies was sent after a write and a sync.
-fn check_order(session: &mut Session<'_>, trace: &Trace, count: usize) -> Outcome<()> {
-    for (request, reply) in trace.exchanges().into_iter().take(count) {
-        if let Some(problem) = trace.missing_step(request.end, reply.start) {
-            let bytes = reply.text.split('"').nth(1).unwrap_or_default();
-            let line = reply.start + 1;
-            let got =
-                format!("the reply {bytes} (line {line} of the file `trace`), although\n{problem}");
-            let pattern = bytes.split('\\').next().unwrap_or_default();
-            session.rule = &SYNC_FIRST;
-            return Err(too_early(session, trace, &got, &format!("\"{pattern}")));
-        }
-    }
-    Ok(())
+/// Checks the order for each of the first `count` requests after the PINGs.
+fn check_writes(session: &mut Session<'_>, trace: &Trace, count: usize) -> Outcome<()> {
+    session.rule = &SYNC_FIRST;
+    let mut exchanges = trace.exchanges().into_iter().take(count);
+    exchanges.try_for_each(|(request, reply)| check_order(session, trace, request, reply))
 }
 
 const SYNC_FIRST: Rule = Rule {
@@ -233,7 +227,7 @@ pub(super) fn sync_before_reply(trial: &Trial) -> Outcome {
     session.call(clients[0], &["INCR", "a"], ":7\r\n")?;
     session.call(clients[0], &["DEL", "a"], ":1\r\n")?;
     let trace = read_trace(&mut session, clients[0], 3)?;
-    check_order(&mut session, &trace, 3)?;
+    check_writes(&mut session, &trace, 3)?;
     Ok(None)
 }
 
@@ -257,7 +251,8 @@ pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
     }
     session.expect_in_any_order(&clients, &[OK; WRITES])?;
     let trace = read_trace(&mut session, clients[0], WRITES)?;
-    check_order(&mut session, &trace, WRITES)?;
+    check_writes(&mut session, &trace, WRITES)?;
+    session.rule = &SHARED;
     let requests = trace
         .exchanges()
         .into_iter()
@@ -270,7 +265,8 @@ pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
     if !trace.synchronous.is_empty() {
         return Err(cannot_follow("O_SYNC or O_DSYNC"));
     }
-    session.add_command(r"echo syncs: $(sed -n '/socket:/,$p' trace | grep -cE 'sync(fs)?\(')");
+    let event = format!("{WRITES} clients send SET at almost the same time, and get +OK");
+    session.show_trace(vec![event]);
     Err(session.fail(&format!("at most {} syncs", WRITES / 2), &got))
 }
 
@@ -308,11 +304,7 @@ pub(super) fn durable_reads(trial: &Trial) -> Outcome {
         let (Some((set, _)), Some(reply)) = (set, trace.first_send_of(&value)) else {
             return Err(cannot_follow("its sockets without a buffer"));
         };
-        if let Some(problem) = trace.missing_step(set.end, reply.start) {
-            let got = format!("client {reader} got {value} from its GET, although\n{problem}");
-            let pattern = format!("\\(send\\|write\\).*socket.*{value}");
-            return Err(too_early(&mut session, &trace, &got, &pattern));
-        }
+        check_order(&mut session, &trace, set, reply)?;
     }
     Ok(None)
 }

@@ -1,5 +1,5 @@
 """Repeats the steps of a stage that failed. The steps are at the end of this file, and you can change them."""
-import os, resource, shutil, signal, socket, subprocess, time
+import itertools, os, re, resource, shutil, signal, socket, subprocess, time
 
 clients, events, server, port = {}, [], None, None
 
@@ -33,7 +33,7 @@ def connect(client):
     deadline = time.monotonic() + 20
     while server.poll() is None and time.monotonic() < deadline:
         try:
-            connection = socket.create_connection(("127.0.0.1", port), timeout=10)
+            connection = socket.create_connection(("127.0.0.1", port), timeout=5)
         except OSError:
             time.sleep(0.01)
             continue
@@ -65,7 +65,7 @@ def receive(client):
         if reply.startswith(b"$") and reply[1:].strip().isdigit():
             reply += stream.read(int(reply[1:]) + 2)
     except socket.timeout:
-        raise Wrong(f"client {client} gets no complete reply in 10 s") from None
+        raise Wrong(f"client {client} gets no complete reply in 5 s") from None
     except ConnectionError:
         reply = b""
     events.append(f"client {client} gets {show(reply)}" if reply else f"the server disconnects client {client}")
@@ -84,6 +84,22 @@ def shell(command):
     """Runs a command. $PORT is the port of the server."""
     done = subprocess.run(command, shell=True, env={**os.environ, "PORT": str(port)}, capture_output=True, text=True)
     events.append(f"$ {command}\n{done.stdout}{done.stderr}".rstrip())
+
+
+def show_trace():
+    """Adds a summary of the file `trace`, from the first SET on. strace has written this file."""
+    calls = []
+    for line in itertools.dropwhile(lambda line: r"SET\r" not in line, open("trace", errors="replace")):
+        if re.search(r"^\d+ +(<... )?\w*sync", line):
+            calls += ["starts a sync"] * ("resumed" not in line) + ["finishes a sync"] * ("unfinished" not in line)
+        elif re.search(r"write\w*\(\d+<[^>]*/data/", line):
+            calls.append("writes to a file")
+        elif reply := re.search(r'(write|send)\w*\(\d+<socket:.*?"([-+:$].*?)"', line):
+            calls.append(f"sends {reply[2]}")
+        elif request := re.search(r"\\n(SET|GET|DEL|INCR|PING)\\r", line):
+            calls.append(f"reads {request[1]}")
+    lines = [f"  {len(list(same))} x {call}" for call, same in itertools.groupby(calls)]
+    events[:] = ["\n".join(["the server", *lines, f"syncs: {calls.count('starts a sync')}"])]
 
 
 def replay(steps, attempts):

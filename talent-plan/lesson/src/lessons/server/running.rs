@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The longest wait for a server whose threads all sleep. A slow machine does not put threads to sleep, so this wait can be short.
-const SLEEP_LIMIT: Duration = Duration::from_secs(4);
+const SLEEP_LIMIT: Duration = Duration::from_secs(3);
 
 /// A running server. Dropping it kills the server with SIGKILL.
 pub struct Server {

@@ -201,6 +201,12 @@ impl<'a> Session<'a> {
         self.timeline.push(event.to_owned());
     }
 
+    /// Replaces the timeline by these events of the server. The script then prints a summary of its system calls.
+    pub(super) fn show_trace(&mut self, events: Vec<String>) {
+        self.timeline = events;
+        self.script.push("show_trace()".into());
+    }
+
     /// Adds a shell command to the script.
     pub(super) fn add_command(&mut self, command: &str) {
         self.script.push(format!("shell({command:?})"));

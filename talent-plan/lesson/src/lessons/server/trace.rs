@@ -25,7 +25,7 @@ pub(super) struct Call {
     /// The arguments, as `strace` printed them.
     pub(super) text: String,
     /// The numbers of the lines on which the call starts and ends.
-    pub(super) start: usize,
+    start: usize,
     pub(super) end: usize,
 }
 
@@ -141,10 +141,11 @@ impl Trace {
         self.of(Kind::Send).find(|call| call.text.contains(text))
     }
 
-    /// Returns what the server did wrong between two lines, or `None` if it wrote to a file and then synced this file.
-    pub(super) fn missing_step(&self, from: usize, to: usize) -> Option<&'static str> {
+    /// Returns what the server did wrong between a request and a reply, or `None` if it wrote to a file and then synced this file.
+    pub(super) fn missing_step(&self, request: &Call, reply: &Call) -> Option<&'static str> {
+        let (from, to) = (request.end, reply.start);
         let writes = self.of(Kind::Write);
-        let mut problem = "the server had not written to a file after it read the request";
+        let mut problem = "a reply before a write to a file";
         for write in writes.filter(|write| write.start > from && write.end < to) {
             let covers = |sync: &&Call| {
                 sync.start > write.end && (sync.target.is_empty() || sync.target == write.target)
@@ -152,11 +153,34 @@ impl Trace {
             problem = match self.of(Kind::Sync).find(covers) {
                 _ if self.synchronous.contains(&write.target) => return None,
                 Some(sync) if sync.end < to => return None,
-                Some(sync) if sync.start < to => "the sync of the file had not finished",
-                _ => "the server had written to a file, but had not synced this file afterwards",
+                Some(sync) if sync.start < to => "a reply while the sync was still running",
+                _ => "a reply after a write, but before a sync of this file",
             };
         }
         Some(problem)
+    }
+
+    /// Returns a request, the writes and syncs of files that follow, and a reply, as lines for the learner.
+    pub(super) fn story(&self, request: &Call, reply: &Call) -> Vec<String> {
+        let bytes = |call: &Call| call.text.split('"').nth(1).unwrap_or_default().to_owned();
+        let mut events = vec![(request.end, format!("reads {}", bytes(request)))];
+        for call in &self.calls {
+            let file = call.target.rsplit('/').next().unwrap_or_default();
+            match call.kind {
+                Kind::Write => events.push((call.end, format!("writes to {file}"))),
+                Kind::Sync => events.extend([
+                    (call.start, format!("starts a sync of {file}")),
+                    (call.end, format!("finishes a sync of {file}")),
+                ]),
+                Kind::Receive | Kind::Send => {}
+            }
+        }
+        events.push((reply.start, format!("sends {}", bytes(reply))));
+        events.retain(|(line, _)| (request.end..=reply.start).contains(line));
+        events.sort_by_key(|(line, _)| *line);
+        events.dedup_by(|a, b| a.1 == b.1);
+        let line = |(_, event)| format!("the server {event}");
+        events.into_iter().map(line).collect()
     }
 
     /// Returns the number of syncs that start after the line `from`.
@@ -190,7 +214,7 @@ mod tests {
         let [(request, reply)] = trace.exchanges()[..] else {
             panic!("one exchange");
         };
-        trace.missing_step(request.end, reply.start)
+        trace.missing_step(request, reply)
     }
 
     const WRITE: &str = "1 write(3</d/data/log>, \"a\", 1) = 1";
