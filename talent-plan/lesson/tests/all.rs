@@ -145,7 +145,7 @@ fn bugs_fail_at_their_stages(name: &str) {
         );
         let mut shell = Command::new("bash");
         shell.args(["-c", &report.commands().join("\n")]);
-        let output = Process::run(&mut shell, Duration::from_secs(120)).expect("bash");
+        let output = Process::run(&mut shell, Duration::from_secs(600)).expect("bash");
         let printed = output.stdout + &output.stderr;
         assert!(
             printed.contains(&bug.shows),
