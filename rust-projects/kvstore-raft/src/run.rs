@@ -220,7 +220,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     }
     let (identity, token) = member?;
     shared.settle(&identity, &token);
-    let opened = open_states(&config.data_dir, config.segment_bytes).map_err(DataDirError::from)?;
+    let opened = open_states(inbox.timed_files(), &config.data_dir, config.segment_bytes);
+    let opened = opened.map_err(DataDirError::from)?;
     services.spawn(report_damage(opened.clone(), inbox.clone()));
     let supervisor = Supervisor {
         config: config.clone(),

@@ -54,13 +54,18 @@ pub(crate) fn keep_token(dir: &Path, token: &Token) -> Result<(), DataDirError> 
 }
 
 /// Opens the state machine's engines. Only the log is synced for each write: after a crash, the node applies the entries of the log again.
-pub(crate) fn open_states(dir: &Path, segment_bytes: u64) -> Result<StateDirs, StateError> {
+pub(crate) fn open_states(
+    files: Arc<dyn FileSystem>,
+    dir: &Path,
+    segment_bytes: u64,
+) -> Result<StateDirs, StateError> {
     if let Some(warning) = RealFs.access_warning(dir) {
         tracing::warn!("{warning}");
     }
     let options = storage::kvs::Options {
         sync: SyncPolicy::Never,
         segment_bytes,
+        files,
         ..storage::kvs::Options::default()
     };
     StateDirs::open(dir, options)

@@ -10,3 +10,4 @@ mod slow_disk;
 pub(crate) mod snapshots;
 pub(crate) mod supervisor;
 pub(crate) mod thread;
+mod timed_files;

@@ -770,7 +770,12 @@ mod tests {
     #[tokio::test(flavor = "multi_thread")]
     async fn stalled_snapshot_does_not_delay_other_messages() {
         let dir = tempfile::tempdir().unwrap();
-        let states = crate::data_dir::open::open_states(dir.path(), 1 << 20).unwrap();
+        let states = crate::data_dir::open::open_states(
+            Arc::new(storage::file::RealFs),
+            dir.path(),
+            1 << 20,
+        )
+        .unwrap();
         let (states, (inbox, incoming)) = (Arc::new(OnceLock::from(states)), NodeHandle::new());
         let service = Service::new(member(2), inbox, &states);
         std::mem::forget(service.turn.lock().await);

@@ -22,11 +22,13 @@ use replica::{
     StateEngine,
 };
 use resp_server::{Client, Memory, coarse_time};
+use storage::file::{FileSystem, RealFs};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 use wire::Reply;
 
 use super::keep_alive::Arrivals;
 use super::slow_disk::DiskSpeeds;
+use super::timed_files::Timed;
 use crate::base::metrics::{Consistency, Metrics};
 
 /// Limits on client requests that are not answered yet.
@@ -320,7 +322,7 @@ struct Waiting {
     queues: Mutex<Queues>,
     arrived: Condvar,
     keep_alives: Arrivals,
-    disk_speeds: DiskSpeeds,
+    disk_speeds: Arc<DiskSpeeds>,
 }
 
 impl Waiting {
@@ -445,6 +447,12 @@ impl NodeHandle {
     /// Returns the speed of the disks of this node and its peers.
     pub(super) fn disk_speeds(&self) -> &DiskSpeeds {
         &self.waiting.disk_speeds
+    }
+
+    /// Returns a file system through which the node notices that its disk is slow.
+    pub(crate) fn timed_files(&self) -> Arc<dyn FileSystem> {
+        let (inner, speeds) = (RealFs, Arc::clone(&self.waiting.disk_speeds));
+        Arc::new(Timed { inner, speeds })
     }
 
     /// Returns the node's metrics.

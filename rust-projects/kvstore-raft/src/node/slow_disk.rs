@@ -4,31 +4,35 @@
 //! leader must transfer its leadership, or one slow disk would delay all clients.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use raft::{Configuration, NodeId};
 
-/// A disk is fast if no write to the log within [`PERIOD`] took this long.
+/// A disk is fast if no operation within [`PERIOD`] took this long.
 const FAST: Duration = Duration::from_millis(250);
-/// A write to the log is slow if it takes this long, plus one second for each [`BYTES_PER_SECOND`].
+/// An operation is slow if it takes this long, plus one second for each [`BYTES_PER_SECOND`].
 const SLOW: Duration = Duration::from_secs(1);
 const BYTES_PER_SECOND: u64 = 10 << 20;
-/// A disk is slow after this number of slow writes, if each followed the previous one within [`PERIOD`].
-const SLOW_WRITES: u32 = 3;
+/// A disk is slow after this number of slow operations, if each followed the previous one within [`PERIOD`].
+const SLOW_OPERATIONS: u32 = 3;
 const PERIOD: Duration = Duration::from_secs(10);
 /// Time for which a peer's report of a fast disk is valid.
 const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The speed of this node's disk, and the reports of its peers.
-#[derive(Default)]
-pub(crate) struct DiskSpeeds(Mutex<State>);
+#[derive(Debug, Default)]
+pub(crate) struct DiskSpeeds {
+    state: Mutex<State>,
+    alarm: AtomicBool,
+}
 
-#[derive(Default)]
+#[derive(Debug, Default)]
 struct State {
-    /// The end of the last write that was not fast.
+    /// The end of the last operation that was not fast.
     delayed: Option<Instant>,
-    /// The number of recent slow writes, and the end of the last one.
+    /// The number of recent slow operations, and the end of the last one.
     slow: Option<(u32, Instant)>,
     /// The peers whose latest report was a fast disk, and the time of this report.
     fast_peers: BTreeMap<NodeId, Instant>,
@@ -36,23 +40,31 @@ struct State {
 
 impl DiskSpeeds {
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Records a write of `bytes` bytes to the log. Returns true if this write was slow, and the disk is slow.
-    pub(super) fn record_write(&self, bytes: u64, began: Instant, ended: Instant) -> bool {
+    /// Records an operation that read or wrote `bytes` bytes: a write to the log, or a file operation of the state machine.
+    pub(super) fn record(&self, bytes: u64, began: Instant, ended: Instant) {
         if ended - began < FAST {
-            return false;
+            return;
         }
         let mut state = self.state();
         state.delayed = Some(ended);
-        if ended - began < SLOW + Duration::from_secs(bytes / BYTES_PER_SECOND) {
-            return false;
+        // One pause of the disk delays the operations of several threads, but counts only once.
+        let overlaps = state.slow.is_some_and(|(_, at)| began < at);
+        if overlaps || ended - began < SLOW + Duration::from_secs(bytes / BYTES_PER_SECOND) {
+            return;
         }
         let earlier = state.slow.filter(|&(_, at)| began < at + PERIOD);
         let count = earlier.map_or(1, |(count, _)| count + 1);
         state.slow = Some((count, ended));
-        count >= SLOW_WRITES
+        self.alarm
+            .store(count >= SLOW_OPERATIONS, Ordering::Relaxed);
+    }
+
+    /// Returns true if the disk is slow, and an operation was slow since the last call.
+    pub(super) fn take_alarm(&self) -> bool {
+        self.alarm.swap(false, Ordering::Relaxed)
     }
 
     /// Returns whether this node's disk is fast.
@@ -88,10 +100,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn disk_is_slow_only_after_repeated_slow_writes() {
+    fn disk_is_slow_only_after_repeated_slow_operations() {
         let (speeds, start) = (DiskSpeeds::default(), Instant::now());
         let at = |seconds| start + Duration::from_secs(seconds);
-        let write = |bytes, began| speeds.record_write(bytes, at(began), at(began + 2));
+        let write = |bytes, began| {
+            speeds.record(bytes, at(began), at(began + 2));
+            speeds.take_alarm()
+        };
         assert!(speeds.is_fast(start));
         assert_eq!([0, 20, 40].map(|began| write(1, began)), [false; 3]);
         assert_eq!([42, 44, 46].map(|began| write(64 << 20, began)), [false; 3]);
@@ -101,6 +116,7 @@ mod tests {
         );
         assert!(!speeds.is_fast(at(70)));
         assert!(speeds.is_fast(at(80)));
+        assert_eq!([90, 90, 91].map(|began| write(1, began)), [false; 3]);
     }
 
     #[test]

@@ -221,8 +221,8 @@ impl Node {
             if let Some(why) = self.stop {
                 return Ok(why);
             }
+            self.measure_disk()?;
             let now = self.now();
-            self.measure_disk(now.time)?;
             let deadline = match self.actions.is_empty() {
                 true => self.replica.deadline(),
                 false => Some(now.time),
@@ -242,7 +242,8 @@ impl Node {
     }
 
     /// Tells the replica how much space the disk has, if a measurement is due.
-    fn measure_disk(&mut self, now: Duration) -> Result<(), NodeError> {
+    fn measure_disk(&mut self) -> Result<(), NodeError> {
+        let now = self.started.elapsed();
         let applied = self.replica.machine().applied().index;
         let is_due = |(at, index)| {
             now >= at + MAX_WAIT || (applied > index && self.replica.needs_measurement())
@@ -250,8 +251,9 @@ impl Node {
         if !self.measured.is_none_or(is_due) {
             return Ok(());
         }
-        self.measured = Some((now, applied));
         let mut space = self.states.measure(self.log.stats().bytes);
+        // Use the time after the measurement, so that slow measurements leave time for requests.
+        self.measured = Some((self.started.elapsed(), applied));
         if !self.unwritten.is_empty() {
             (
                 space.available,
@@ -396,8 +398,14 @@ impl Node {
         }
     }
 
-    /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps the writes for [`Node::carry_out`].
+    /// Passes an event to the replica. Then checks the speed of the disk, before the next event can propose further entries.
     fn step(&mut self, event: Event) -> Result<(), NodeError> {
+        self.step_replica(event)?;
+        self.transfer_if_disk_is_slow()
+    }
+
+    /// Passes an event to the replica. Sends the replica's messages and answers at once, and keeps the writes for [`Node::carry_out`].
+    fn step_replica(&mut self, event: Event) -> Result<(), NodeError> {
         let now = self.now();
         for (peer, (arrived, hint)) in self.inbox.keep_alives().take() {
             self.replica.observe(peer, arrived - self.started, hint);
@@ -455,7 +463,7 @@ impl Node {
             self.actions.push(actions);
         }
         for (to, refusal) in turned_away {
-            self.step(Event::Peer(to, refusal))?;
+            self.step_replica(Event::Peer(to, refusal))?;
         }
         Ok(())
     }
@@ -540,16 +548,18 @@ impl Node {
         self.log.sync()?;
         metrics.log_sync.observe(began.elapsed());
         let speeds = self.inbox.disk_speeds();
+        speeds.record(bytes, append_began, Instant::now());
         // Begin the transfer first. Entries that are proposed after this sync would need another one, and the transfer would time out.
-        if speeds.record_write(bytes, append_began, Instant::now()) {
-            self.transfer_to_fast_disk()?;
-        }
+        self.transfer_if_disk_is_slow()?;
         self.step(Event::Persisted(number))
     }
 
-    /// Transfers the leadership if this node leads, and a majority has fast disks.
-    fn transfer_to_fast_disk(&mut self) -> Result<(), NodeError> {
+    /// Transfers the leadership if this node leads, its disk is slow, and a majority has fast disks.
+    fn transfer_if_disk_is_slow(&mut self) -> Result<(), NodeError> {
         let (core, speeds) = (self.replica.core(), self.inbox.disk_speeds());
+        if !speeds.take_alarm() {
+            return Ok(());
+        }
         let fast = speeds.fast_majority(core.configuration().1, Instant::now());
         let peers = core.matched().filter(|(peer, _)| fast.contains(peer));
         let Some((to, _)) = peers.max_by_key(|&(_, matched)| matched) else {
@@ -559,9 +569,9 @@ impl Node {
             to,
             "transferring the leadership, because the disk of this node is slow: check the disk"
         );
-        // No client waits for the answer. If the transfer fails, the next slow write starts another one.
+        // No client waits for the answer. If the transfer fails, the next slow operation starts another one.
         self.last_client += 1;
-        self.step(Event::Order(self.last_client, Order::Transfer(Some(to))))
+        self.step_replica(Event::Order(self.last_client, Order::Transfer(Some(to))))
     }
 
     /// Sends a message to a peer. If the message is a forwarded request and cannot be sent, returns the refusal that a busy peer would
@@ -714,10 +724,10 @@ mod tests {
     async fn stale_read_that_has_waited_too_long_is_refused() {
         let (dir, shared) = (tempfile::tempdir().unwrap(), member(1));
         let identity = shared.look().identity.clone();
-        let states = open_states(dir.path(), 1 << 20).unwrap();
+        let (inbox, incoming) = NodeHandle::new();
+        let states = open_states(inbox.timed_files(), dir.path(), 1 << 20).unwrap();
         let (settings, engine) = (Settings::new(1), states.engine().unwrap());
         let (replica, log) = open(dir.path(), &identity, settings, 1 << 20, engine).unwrap();
-        let (inbox, incoming) = NodeHandle::new();
         let (none, timeout) = (BTreeMap::new(), test_support::DEADLINE);
         let peers = Peers::connect(shared.clone(), inbox.clone(), "", &none, timeout).unwrap();
         let (disk, incoming) = ((log, states), Arc::new(incoming));

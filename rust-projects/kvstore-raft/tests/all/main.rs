@@ -10,6 +10,7 @@ mod first_contact;
 mod logs;
 mod operating;
 mod readme;
+mod slow_disk;
 mod snapshots;
 mod stale;
 mod support;
