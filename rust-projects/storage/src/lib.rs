@@ -10,7 +10,7 @@
 //!
 //! A batch is atomic: readers see all of it or nothing, also after a crash. Under [`SyncPolicy::Always`] a write that
 //! returned survives power loss, and only [`Durability::latest`] shows a value that power loss could still remove. A
-//! failed fsync poisons the engine; it is never retried.
+//! failed fsync poisons the engine; it is never retried. The engine `sled` [guarantees less](sled_engine#limits).
 //!
 //! # Limits
 //!

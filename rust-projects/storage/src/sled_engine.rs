@@ -7,11 +7,14 @@
 //!
 //! # What it guarantees
 //!
-//! The contracts of [`Engine`] and [`Durability`]: batches are atomic, and under [`SyncPolicy::Always`] a write returns
-//! after a flush that concurrent writers share. A failed write or flush poisons the engine.
+//! While the disk does not fail, the contracts of [`Engine`] and [`Durability`]: batches are atomic, and under
+//! [`SyncPolicy::Always`] a write returns after a flush that concurrent writers share. A failed write or flush poisons
+//! the engine.
 //!
 //! # Limits
 //!
+//! - Do not use this engine for important data. A failed read while sled opens its files can erase data, and a failed
+//!   write can leave a part of a batch.
 //! - sled has no snapshots. A scan reads chunks of 1,024 pairs (fewer if they take more than a mebibyte). Each chunk is
 //!   consistent in itself, and the first one shows the state at the call; only a scan that fits in one chunk is
 //!   consistent as a whole.

@@ -4,6 +4,7 @@
 //! continue. At the end, the command reads both sides again and compares them.
 
 mod place;
+mod sled;
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -33,6 +34,7 @@ const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
 A place is a data directory, redis://HOST:PORT for a running kvs-server or kvs-node, or tikv://HOST:PORT/NAMESPACE.
+A directory has the engine kvs; the source may also have the engine sled.
 After an interruption, run the same command again: it continues where it stopped.
 
 Examples:

@@ -13,11 +13,12 @@ use commands::{Command, Context, Database, LocalState, Overlay, keyspace};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
-use storage::{Batch, Direction, Engine, Identity, KeyRange, Limits, Op, Reader};
+use storage::{Batch, Direction, Engine, EngineKind, Identity, KeyRange, Limits, Op, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
 use wire::{Client, Reply};
 
 use super::Position;
+use super::sled::SledDirectory;
 use crate::failure::Failure;
 use crate::run;
 
@@ -81,6 +82,8 @@ impl Place {
 pub(super) enum Opened {
     Server(Server),
     Directory(LogEngine, LocalState),
+    /// Only a source.
+    Sled(SledDirectory),
     /// The view is the content that a source shows for the whole copy.
     Cluster(TikvEngine, LocalState, Option<View>),
 }
@@ -100,7 +103,10 @@ impl Opened {
             Place::Server(addr) => Self::Server(Server::connect(addr, password)?),
             Place::Store(Location::Directory(dir)) => {
                 run::refuse_node_state(dir)?;
-                Self::Directory(run::open(dir)?, LocalState::default())
+                match Identity::read_engine(&RealFs, dir) {
+                    Ok(Some(EngineKind::Sled)) => Self::Sled(SledDirectory::lock(dir)?),
+                    _ => Self::Directory(run::open(dir)?, LocalState::default()),
+                }
             }
             Place::Store(Location::Cluster(address)) => {
                 Self::Cluster(TikvEngine::connect(address)?, LocalState::default(), None)
@@ -160,9 +166,10 @@ impl Opened {
     pub(super) fn pairs(&mut self, after: Option<Position>) -> Pairs<'_> {
         match self {
             Self::Server(server) => server.pairs(after),
-            Self::Directory(engine, _) => match StoreTime::load(engine) {
-                Ok(saved) => stored_pairs(engine, saved.resume(wall_ms()), after),
-                Err(error) => Box::new(std::iter::once(Err(error.into()))),
+            Self::Directory(engine, _) => directory_pairs(engine, after),
+            Self::Sled(directory) => match directory.open_new_copy() {
+                Ok(engine) => directory_pairs(engine, after),
+                Err(failure) => Box::new(std::iter::once(Err(failure))),
             },
             Self::Cluster(engine, _, None) => stored_pairs(engine, StoreTime::at(wall_ms()), after),
             Self::Cluster(_, _, Some(view)) => {
@@ -185,6 +192,7 @@ impl Opened {
         let (engine, local): (&dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
             Self::Directory(engine, local) => (engine, &*local),
+            Self::Sled(_) => unreachable!("a target never has the engine sled"),
             Self::Cluster(engine, local, _) => (engine, &*local),
         };
         let (mut overlay, mut batch, mut database) =
@@ -228,6 +236,13 @@ impl Opened {
         }
         engine.write(&batch)?;
         Ok(replies)
+    }
+}
+
+fn directory_pairs(reader: &dyn Reader, after: Option<Position>) -> Pairs<'_> {
+    match StoreTime::load(reader) {
+        Ok(saved) => stored_pairs(reader, saved.resume(wall_ms()), after),
+        Err(error) => Box::new(std::iter::once(Err(error.into()))),
     }
 }
 

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::thread;
 use std::time::Duration;
 
-use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Parser, ValueEnum};
 use secrets::{Secret, SecretError};
 use storage::file::RealFs;
@@ -111,8 +111,9 @@ pub enum Sync {
 }
 
 fn engine_parser() -> impl TypedValueParser<Value = EngineKind> {
-    PossibleValuesParser::new(EngineKind::ALL.map(EngineKind::name))
-        .try_map(|name| name.parse::<EngineKind>())
+    // Accept `sled`, so that the server can explain why it refuses this engine.
+    let value = |kind: EngineKind| PossibleValue::new(kind.name()).hide(kind == EngineKind::Sled);
+    PossibleValuesParser::new(EngineKind::ALL.map(value)).try_map(|name| name.parse::<EngineKind>())
 }
 
 /// The validated configuration of a server.

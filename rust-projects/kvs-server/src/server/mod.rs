@@ -58,6 +58,11 @@ pub enum ServerError {
         "{} belongs to a node of a cluster: start it with kvs-node, or pass another --data-dir", .0.display()
     )]
     NodeDirectory(std::path::PathBuf),
+    /// The options or the data directory ask for the engine `sled`.
+    #[error(
+        "kvs-server no longer supports the engine `sled`, because it can lose data after a disk error: omit --engine sled, and use a new --data-dir; `kvs-admin copy --from {} --to NEW_DIR` moves existing data there", .0.display()
+    )]
+    Sled(std::path::PathBuf),
     /// The limit on open files is too low.
     #[error(transparent)]
     OpenFiles(#[from] resp_server::OpenFileLimitError),

@@ -7,9 +7,10 @@ use commands::clock::CLOCK_KEY;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine, Recovery};
 use storage::{
-    Checkpoint, Durability, EngineKind, Error, FjallEngine, Identity, MemoryEngine, Result,
-    SledEngine, SyncPolicy,
+    Checkpoint, Durability, EngineKind, Error, FjallEngine, Identity, MemoryEngine, SyncPolicy,
 };
+
+use super::ServerError;
 
 /// An open engine, and the function that returns its statistics for INFO.
 pub(crate) struct OpenEngine {
@@ -24,11 +25,19 @@ pub(crate) fn open(
     engine: Option<EngineKind>,
     dir: &Path,
     policy: SyncPolicy,
-) -> Result<OpenEngine> {
+) -> Result<OpenEngine, ServerError> {
     if !matches!(engine, Some(EngineKind::Memory | EngineKind::Tikv)) {
         RealFs.create_own_dir(dir)?;
     }
-    let engine = Identity::choose(&RealFs, dir, engine)?;
+    let engine = match Identity::choose(&RealFs, dir, engine) {
+        // The message of this error would recommend `--engine sled`.
+        Err(Error::WrongEngine { found, wanted, .. })
+            if [found, wanted].contains(&EngineKind::Sled) =>
+        {
+            EngineKind::Sled
+        }
+        chosen => chosen?,
+    };
     let opened = open_engine(engine, dir, policy)?;
     if engine != EngineKind::Memory {
         Identity::upgrade(&RealFs, dir)?;
@@ -39,7 +48,11 @@ pub(crate) fn open(
     Ok(opened)
 }
 
-fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<OpenEngine> {
+fn open_engine(
+    engine: EngineKind,
+    dir: &Path,
+    policy: SyncPolicy,
+) -> Result<OpenEngine, ServerError> {
     match engine {
         EngineKind::Kvs => {
             let engine = LogEngine::open(dir, kvs::Options::default().with_sync(policy))?;
@@ -52,12 +65,7 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
                 stats: Box::new(move || figures(&data_stats(&stats))),
             })
         }
-        EngineKind::Sled => {
-            tracing::warn!(
-                "the engine `sled` may lose confirmed writes in a power failure: use `kvs` or `fjall` for important data"
-            );
-            without_stats(SledEngine::open(dir, policy)?)
-        }
+        EngineKind::Sled => Err(ServerError::Sled(dir.to_owned())),
         EngineKind::Fjall => {
             let engine = Arc::new(FjallEngine::open(dir, policy)?);
             Ok(OpenEngine {
@@ -66,17 +74,13 @@ fn open_engine(engine: EngineKind, dir: &Path, policy: SyncPolicy) -> Result<Ope
                 stats: Box::new(Vec::new),
             })
         }
-        EngineKind::Memory => without_stats(MemoryEngine::new()),
-        engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }),
+        EngineKind::Memory => Ok(OpenEngine {
+            engine: Arc::new(MemoryEngine::new()),
+            stats: Box::new(Vec::new),
+            checkpoint: None,
+        }),
+        engine @ EngineKind::Tikv => Err(Error::NoDirectory { engine }.into()),
     }
-}
-
-fn without_stats(engine: impl Durability) -> Result<OpenEngine> {
-    Ok(OpenEngine {
-        engine: Arc::new(engine),
-        stats: Box::new(Vec::new),
-        checkpoint: None,
-    })
 }
 
 fn report(recovery: &Recovery) {
@@ -130,11 +134,13 @@ fn figures(stats: &kvs::Stats) -> Vec<(&'static str, String)> {
 
 #[cfg(test)]
 mod tests {
+    use storage::file::FileSystem;
+
     use super::*;
 
     #[test]
     fn server_upgrades_the_directory_of_each_engine() {
-        for kind in [EngineKind::Kvs, EngineKind::Sled, EngineKind::Fjall] {
+        for kind in [EngineKind::Kvs, EngineKind::Fjall] {
             let dir = tempfile::tempdir().unwrap();
             let format = || Identity::read(&RealFs, dir.path()).unwrap().unwrap().format;
             let old = open_engine(kind, dir.path(), SyncPolicy::Always).unwrap();
@@ -146,6 +152,21 @@ mod tests {
                 assert!(new.engine.contains(b"key").unwrap());
                 assert_eq!(format(), 2);
             }
+        }
+    }
+
+    #[test]
+    fn sled_is_refused_with_advice_on_moving_the_data() {
+        let dir = tempfile::tempdir().unwrap();
+        let check = |engine| {
+            let error = open(engine, dir.path(), SyncPolicy::Always).err().unwrap();
+            assert!(error.to_string().contains("kvs-admin copy"), "{error}");
+        };
+        check(Some(EngineKind::Sled));
+        assert!(RealFs.is_empty(dir.path()).unwrap());
+        std::fs::write(dir.path().join("KEYPROOF"), "keyproof sled 2\n").unwrap();
+        for engine in [None, Some(EngineKind::Sled), Some(EngineKind::Kvs)] {
+            check(engine);
         }
     }
 

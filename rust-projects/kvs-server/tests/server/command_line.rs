@@ -146,7 +146,7 @@ fn error_says_which_port_is_in_use() {
 
 #[test]
 fn a_second_server_on_the_same_directory_is_refused() {
-    for engine in ["kvs", "sled", "fjall"] {
+    for engine in ["kvs", "fjall"] {
         let dir = tempfile::tempdir().unwrap();
         let first = Server::start(dir.path(), &["--engine", engine]);
         let refusal = Server::try_start(dir.path(), &["--engine", engine]).err();
@@ -161,7 +161,7 @@ fn a_second_server_on_the_same_directory_is_refused() {
 
 #[test]
 fn engine_of_the_existing_data_is_the_default() {
-    for (engine, other) in [("kvs", "sled"), ("sled", "fjall"), ("fjall", "kvs")] {
+    for (engine, other) in [("kvs", "fjall"), ("fjall", "kvs")] {
         let dir = tempfile::tempdir().unwrap();
         let server = Server::start(dir.path(), &["--engine", engine]);
         assert!(client(&server, &["set", "key", engine]).status.success());

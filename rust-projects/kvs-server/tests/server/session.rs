@@ -10,7 +10,7 @@ use crate::harness::{Server, client, secret_file};
 
 #[test]
 fn the_redis_crate_works_against_every_engine() {
-    for engine in ["kvs", "sled", "fjall", "memory"] {
+    for engine in ["kvs", "fjall", "memory"] {
         for sync in ["always", "interval", "never"] {
             let dir = tempfile::tempdir().unwrap();
             let server = Server::start(dir.path(), &["--engine", engine, "--sync", sync]);
