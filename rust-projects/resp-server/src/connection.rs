@@ -158,7 +158,10 @@ impl Requests {
     /// handler's next call.
     #[inline]
     pub fn take(&mut self) -> Option<Request> {
-        if self.delayed.is_some() {
+        if let Some((_, delay)) = &mut self.delayed {
+            if delay.is_zero() {
+                *delay = self.client.further_password_delay().unwrap_or_default();
+            }
             let ready = self.delayed.take_if(|(_, delay)| delay.is_zero());
             return ready.map(|(request, _)| request);
         }

@@ -4,6 +4,9 @@
 //! check, and also for the right password: otherwise a client could take a missing reply as "wrong", and try again on a new connection. The delay is
 //! limited, so a client that knows the right password still gets in, unless new connections take its place while it waits. Protecting only the
 //! connections with the right password would reveal the result before the delay ends.
+//!
+//! Parallel connections wait at the same time. So the server also pauses briefly after each wrong password from the address, and the connections
+//! whose delay ends in this pause wait again.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher, RandomState};
@@ -22,6 +25,8 @@ const FREE_FAILURES: u32 = 5;
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 /// The longest delay. It is below the usual timeouts of client libraries.
 const MAX_DELAY: Duration = Duration::from_secs(1);
+/// Time after a wrong password in which no delayed password from the same address is checked.
+const PAUSE: Duration = Duration::from_millis(10);
 /// Time without a wrong password after which an address has no delay any more.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 /// Number of counters. Addresses with the same hash share one, so an attacker with many addresses can neither fill the memory nor avoid the delay.
@@ -57,6 +62,13 @@ impl Failures {
         let doublings = self.count(address, now).checked_sub(FREE_FAILURES)?;
         Some((FIRST_DELAY * 2_u32.saturating_pow(doublings)).min(MAX_DELAY))
     }
+
+    fn further_delay(&self, address: IpAddr, now: Instant) -> Option<Duration> {
+        let &(_, last) = self.counters.get(&self.key(address))?;
+        // The delay is random, so that each connection has the same chance.
+        let random_ms = self.hasher.hash_one(now) % MAX_DELAY.as_millis() as u64;
+        (now < last + PAUSE).then(|| PAUSE + Duration::from_millis(random_ms))
+    }
 }
 
 /// Returns the same address for all addresses that one machine can usually choose from: an IPv6 /64 network, or 127.0.0.0/8.
@@ -81,6 +93,11 @@ impl Client {
     /// Returns the time that the next password of this client must wait; `None` if it can be checked at once.
     pub(crate) fn password_delay(&self) -> Option<Duration> {
         lock(&self.clients.failures).delay(self.peer.ip(), Instant::now())
+    }
+
+    /// Returns the time that a password must wait again after its delay; `None` if it can be checked now.
+    pub(crate) fn further_password_delay(&self) -> Option<Duration> {
+        lock(&self.clients.failures).further_delay(self.peer.ip(), Instant::now())
     }
 
     /// Returns true if `user` and `password` are right. Otherwise, counts and logs the failure.
@@ -121,6 +138,18 @@ mod tests {
         assert_eq!(delays_ms[..10], [0, 0, 0, 0, 0, 50, 100, 200, 400, 800]);
         assert_eq!(delays_ms[10..], [1000; 90]);
         assert_eq!(failures.delay(address(1), now + FORGET_AFTER), None);
+    }
+
+    #[test]
+    fn parallel_connections_get_100_guesses_per_second() {
+        let (mut failures, start) = (Failures::default(), Instant::now());
+        for number in 0..10_000 {
+            let now = start + Duration::from_micros(100 * number);
+            if failures.further_delay(address(1), now).is_none() {
+                failures.add(address(1), now);
+            }
+        }
+        assert_eq!(failures.count(address(1), start), 100);
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, SocketAddr};
 
 /// The body of the reply to a request for which [`is_from_web_page`] is true.
-pub const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the URL directly, with an IP address or localhost as the host\n";
+pub const WEB_PAGE_REFUSAL: &str = "requests of web pages are refused: enter the URL directly, with 127.0.0.1 or localhost as the host\n";
 
 /// Returns true if a web page may have caused an HTTP request. A URL that the user enters in the browser does not count.
 ///
@@ -19,7 +19,27 @@ pub fn is_from_web_page<'a>(header: impl Fn(&str) -> Option<&'a [u8]>, is_loopba
 
 fn is_fixed_host(host: &str) -> bool {
     let name = host.split_once(':').map_or(host, |(name, _port)| name);
-    name.eq_ignore_ascii_case("localhost")
-        || host.parse::<SocketAddr>().is_ok()
-        || host.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+    let ip = host.parse::<SocketAddr>().map(|addr| addr.ip());
+    match ip.or_else(|_| host.trim_matches(['[', ']']).parse::<IpAddr>()) {
+        // 0.0.0.0 and ::ffff:127.0.0.1 reach this machine too, but browsers send no header `Sec-Fetch-Site` to them.
+        Ok(ip) => !ip.is_unspecified() && ip == ip.to_canonical(),
+        Err(_) => name.eq_ignore_ascii_case("localhost"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_addresses_of_the_loopback_interface_are_refused() {
+        let is_refused =
+            |host: &str| is_from_web_page(|name| (name == "host").then_some(host.as_bytes()), true);
+        for host in ["0.0.0.0", "0.0.0.0:80", "[::]:80", "[::ffff:7f00:1]:80"] {
+            assert!(is_refused(host), "{host}");
+        }
+        for host in ["127.0.0.1", "[::1]", "[::1]:80", "localhost:80"] {
+            assert!(!is_refused(host), "{host}");
+        }
+    }
 }
