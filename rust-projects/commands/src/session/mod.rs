@@ -138,6 +138,11 @@ pub trait ServerInfo {
         false
     }
 
+    /// Returns the reply to all commands that may write, if the server can no longer write.
+    fn write_refusal(&self) -> Option<Reply> {
+        None
+    }
+
     /// Returns true if the session must refuse scripts and other expensive requests with BUSY.
     fn is_overloaded(&self) -> bool {
         false
@@ -392,14 +397,23 @@ impl Session {
         if is_queued && changes_replies(&command) {
             return Err(Reply::error("ERR Command not allowed inside a transaction"));
         }
+        let queued = self.transaction.as_ref().filter(|_| name == "EXEC");
+        if let Some(refusal) = host.write_refusal()
+            && (may_write(&command) || queued.is_some_and(|open| open.contains(may_write)))
+        {
+            return Err(refusal);
+        }
         if host.is_overloaded() {
-            let queued = self.transaction.as_ref().filter(|_| name == "EXEC");
             if can_be_slow(&command) || queued.is_some_and(|open| open.contains(can_be_slow)) {
                 return Err(overload::refusal());
             }
         }
         Ok(command)
     }
+}
+
+fn may_write(command: &Command<'_>) -> bool {
+    command.flow() == CommandKind::Write || matches!(command.name(), "EVAL" | "EVALSHA")
 }
 
 /// Returns true if a command needs no authentication.

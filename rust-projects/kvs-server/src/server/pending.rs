@@ -195,6 +195,13 @@ impl ServerInfo for View<'_> {
         self.host.connections()
     }
 
+    // Also refuse writes that would change nothing. DEL would confirm that a key is absent, but a write with an unknown outcome may create it at
+    // the restart.
+    fn write_refusal(&self) -> Option<Reply> {
+        let cause = self.has_failed.then(|| self.engine.poisoned())??;
+        Some(refusal(&Error::Poisoned { cause }, true))
+    }
+
     fn is_overloaded(&self) -> bool {
         self.is_late
     }

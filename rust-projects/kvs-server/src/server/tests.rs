@@ -221,8 +221,10 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
         (SyncPolicy::Interval(DEADLINE), is_write),
     ] {
         let server = TestServer::start(policy);
-        let mut client = server.client();
+        let (mut client, mut transaction) = (server.client(), server.client());
         assert_eq!(call(&mut client, "SET key safe"), Reply::OK);
+        assert_eq!(call(&mut transaction, "MULTI"), Reply::OK);
+        call(&mut transaction, "DEL absent");
         server.disk.fail_from(1, Fault::IoLosingData, fails);
 
         let message = error_of(call(&mut client, "SET key lost"));
@@ -234,23 +236,22 @@ fn after_a_failed_sync_writes_are_refused_and_reads_work() {
         let mut client = server.client();
         // A write that was never acknowledged is not visible.
         assert_eq!(call(&mut client, "GET key"), Reply::bulk("safe"));
-        for write in ["SET key again", "INCR n", "DEL key", "MSET a 1 b 2"] {
+        for write in [
+            "SET key again",
+            "INCR n",
+            "DEL key",
+            "DEL absent",
+            "SETNX key other",
+            "EVAL return 0",
+        ] {
             let message = error_of(call(&mut client, write));
             assert!(
                 message.starts_with("ERR the engine stopped writing"),
                 "{message}"
             );
         }
-        assert_eq!(call(&mut client, "MULTI"), Reply::OK);
-        assert_eq!(
-            call(&mut client, "SET key again"),
-            Reply::Simple("QUEUED".into())
-        );
-        let message = error_of(call(&mut client, "EXEC"));
-        assert!(
-            message.starts_with("ERR the engine stopped writing"),
-            "{message}"
-        );
+        let message = error_of(call(&mut transaction, "EXEC"));
+        assert!(message.contains("the engine stopped writing"), "{message}");
         assert_eq!(call(&mut client, "GET key"), Reply::bulk("safe"));
         let Reply::Bulk(info) = call(&mut client, "INFO persistence") else {
             panic!("INFO gives text");
