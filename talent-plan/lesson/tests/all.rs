@@ -191,10 +191,14 @@ lesson_tests! {
     // Raft
 
     // Percolator
+    percolator: "percolator",
 
     // Zero knowledge
 
     // The Go track
+    sort: "sort",
+    mapreduce: "mapreduce",
+    join: "join",
 
 }
 

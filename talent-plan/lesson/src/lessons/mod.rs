@@ -1,6 +1,8 @@
 //! All lessons, with their stages.
 
 mod command_line;
+mod go_track;
+mod percolator;
 pub mod server;
 
 use crate::Stage;
@@ -28,10 +30,11 @@ const GROUPS: &[&[Lesson]] = &[
     // Raft
 
     // Percolator
-
+    percolator::LESSONS,
     // Zero knowledge
 
     // The Go track
+    go_track::LESSONS,
 ];
 
 /// Returns all lessons, in the order of the course.

@@ -1,0 +1,305 @@
+//! The last stage: clients transfer money while the network loses, repeats and delays messages, and clients die.
+//!
+//! A value is a balance and the transaction that wrote it, such as `97 by T12`. So each read shows which write it has seen.
+
+use history::snapshot::{self, Anomaly, Fate, Transaction};
+use serde_json::{Value, json};
+use simulation::Random;
+
+use super::cluster::{CALL_LIMIT, Cluster, working_network};
+use super::hints;
+use crate::{Outcome, Stop, Trial};
+
+/// The keys. The number in a key is its index, which the messages of the checker use.
+const ACCOUNTS: [&str; 4] = ["bob-0", "sue-1", "joe-2", "tom-3"];
+const OPENING_BALANCE: i64 = 100;
+const CLIENTS: usize = 3;
+const SEEDS: u64 = 3;
+/// The time with faults, in milliseconds.
+const DURATION: u64 = 15_000;
+/// The time between the deaths of two clients, in milliseconds.
+const LIFETIME: u64 = 3000;
+
+/// A transaction that has not ended. It is a transfer if it reads two accounts, and an audit if it reads all.
+struct Running {
+    client: String,
+    /// Its index in the history.
+    number: usize,
+    accounts: Vec<usize>,
+    balances: Vec<i64>,
+    /// The number of calls that have returned.
+    step: usize,
+}
+
+struct Bank<'a> {
+    cluster: Cluster<'a>,
+    history: Vec<Transaction>,
+    /// For each transaction, its client and what it has read and written.
+    stories: Vec<String>,
+}
+
+pub(super) fn run(trial: &Trial) -> Outcome {
+    let (mut transfers, mut killed) = (0, 0);
+    for seed in 1..=SEEDS {
+        let mut bank = Bank::open(trial, seed)?;
+        bank.run_with_faults()?;
+        let is_transfer =
+            |it: &&Transaction| matches!(it.fate, Fate::Committed(_)) && !it.writes.is_empty();
+        transfers += bank.history[1..].iter().filter(is_transfer).count();
+        killed += bank.cluster.killed();
+    }
+    Ok(Some(format!(
+        "{transfers} transfers committed, {killed} clients killed"
+    )))
+}
+
+impl<'a> Bank<'a> {
+    fn open(trial: &'a Trial, seed: u64) -> Outcome<Self> {
+        let mut cluster = Cluster::start(trial, hints::OWNER)?;
+        cluster.random = Random::new(seed);
+        cluster.write("client-1", &ACCOUNTS, &format!("{OPENING_BALANCE} by T0"))?;
+        let opening = Transaction {
+            called: 0,
+            fate: Fate::Committed(0),
+            reads: Vec::new(),
+            writes: (0..).zip(ACCOUNTS).map(|(key, _)| (key, None)).collect(),
+        };
+        let stories = vec![format!(
+            "T0  client-1  sets all accounts to {OPENING_BALANCE}"
+        )];
+        Ok(Self {
+            cluster,
+            history: vec![opening],
+            stories,
+        })
+    }
+
+    fn run_with_faults(&mut self) -> Outcome<()> {
+        let network = &mut self.cluster.network;
+        (network.delay_low_us, network.delay_high_us) = (1000, 20_000);
+        (
+            network.loss,
+            network.duplicate,
+            network.straggle,
+            network.old,
+        ) = (50, 50, 30, 30);
+        let mut running = Vec::new();
+        for client in 1..=CLIENTS {
+            running.push(self.begin(format!("client-{client}"), false)?);
+        }
+        while self.cluster.now() < DURATION {
+            let has_result = |cluster: &Cluster<'_>| {
+                running
+                    .iter()
+                    .any(|it: &Running| !cluster.is_busy(&it.client))
+            };
+            self.cluster.run_until(100, has_result)?;
+            for it in &mut running {
+                if let Some(result) = self.cluster.take_result(&it.client) {
+                    if !self.advance(it, &result)? {
+                        *it = self.begin(it.client.clone(), false)?;
+                    }
+                } else if it.is_committing()
+                    && self.cluster.now() > LIFETIME * (self.cluster.killed() as u64 + 1)
+                    && self.cluster.random.chance(200)
+                {
+                    self.cluster.kill(&it.client);
+                    self.stories[it.number] += ", killed";
+                    *it =
+                        self.begin(format!("client-{}", CLIENTS + self.cluster.killed()), false)?;
+                }
+            }
+        }
+        self.cluster.network = working_network();
+        self.cluster.note("the network works again");
+        // The last copies of old messages arrive in this time.
+        self.cluster.run_for(CALL_LIMIT)?;
+        let auditor = running[0].client.clone();
+        running.into_iter().try_for_each(|it| self.finish(it))?;
+        let audit = self.begin(auditor, true)?;
+        self.finish(audit)
+    }
+
+    fn finish(&mut self, mut it: Running) -> Outcome<()> {
+        loop {
+            let result = self.cluster.finish_call(&it.client)?;
+            if !self.advance(&mut it, &result)? {
+                return Ok(());
+            }
+        }
+    }
+
+    fn begin(&mut self, client: String, must_audit: bool) -> Outcome<Running> {
+        let (random, count) = (&mut self.cluster.random, ACCOUNTS.len() as u64);
+        let (first, distance) = (random.below(count), random.between(1, count - 1));
+        let offsets = match must_audit || random.chance(250) {
+            true => (0..count).collect(),
+            false => vec![0, distance],
+        };
+        let accounts = offsets
+            .iter()
+            .map(|offset| ((first + offset) % count) as usize)
+            .collect();
+        let (number, called) = (self.history.len(), self.cluster.now());
+        self.history.push(Transaction {
+            called,
+            fate: Fate::Unknown,
+            reads: Vec::new(),
+            writes: Vec::new(),
+        });
+        self.stories
+            .push(format!("T{number}  {client}  begins at {called} ms"));
+        self.cluster
+            .begin_call(&client, json!({"event": "begin"}))?;
+        Ok(Running {
+            client,
+            number,
+            accounts,
+            balances: Vec::new(),
+            step: 0,
+        })
+    }
+
+    /// Checks the result of a call, and begins the next call. Returns false if the transaction has ended.
+    fn advance(&mut self, it: &mut Running, result: &Value) -> Outcome<bool> {
+        let (number, reads) = (it.number, it.accounts.len());
+        if it.is_committing() {
+            let (outcome, now) = (
+                result["outcome"].as_str().unwrap_or_default(),
+                self.cluster.now(),
+            );
+            self.stories[number] += &format!(", {outcome} at {now} ms");
+            self.history[number].fate = match outcome {
+                "committed" => Fate::Committed(now),
+                "aborted" => Fate::Aborted,
+                _ => Fate::Unknown,
+            };
+            return self.check(it).map(|()| false);
+        }
+        if (1..=reads).contains(&it.step) {
+            self.record_read(it, &result["value"])?;
+        }
+        it.step += 1;
+        let call = if it.step <= reads {
+            json!({"event": "get", "key": ACCOUNTS[it.accounts[it.step - 1]]})
+        } else if it.is_committing() {
+            json!({"event": "commit"})
+        } else {
+            let index = it.step - reads - 1;
+            let amount = [-1, 1][index] * (number as i64 % 9 + 1);
+            let (key, balance) = (ACCOUNTS[it.accounts[index]], it.balances[index] + amount);
+            let transaction = &mut self.history[number];
+            transaction.writes.push(transaction.reads.remove(0));
+            self.stories[number] += &format!(", sets {key} = {balance}");
+            json!({"event": "set", "key": key, "value": format!("{balance} by T{number}")})
+        };
+        self.cluster.begin_call(&it.client, call).map(|()| true)
+    }
+
+    fn record_read(&mut self, it: &mut Running, value: &Value) -> Outcome<()> {
+        let account = it.accounts[it.step - 1];
+        let parts = value.as_str().and_then(|text| text.split_once(" by T"));
+        let parsed =
+            parts.and_then(|(balance, writer)| Some((balance.parse().ok()?, writer.parse().ok()?)));
+        let Some((balance, writer)) = parsed else {
+            let why = "All accounts were opened before this transaction began.";
+            return Err(self.cluster.failure(
+                &it.client,
+                "a value that a transaction has set",
+                &value.to_string(),
+                why,
+            ));
+        };
+        it.balances.push(balance);
+        self.stories[it.number] +=
+            &format!(", reads {} = {balance} by T{writer}", ACCOUNTS[account]);
+        self.history[it.number]
+            .reads
+            .push((account as u64, Some(writer)));
+        let (total, expected) = (
+            it.balances.iter().sum::<i64>(),
+            OPENING_BALANCE * ACCOUNTS.len() as i64,
+        );
+        if it.balances.len() == ACCOUNTS.len() && total != expected {
+            let (expected, got) = (
+                format!("a total of {expected}"),
+                format!("a total of {total}"),
+            );
+            let writers = self.history[it.number]
+                .reads
+                .iter()
+                .filter_map(|(_, writer)| *writer);
+            let involved = writers.chain([it.number]).collect();
+            return Err(self.failure(
+                it,
+                involved,
+                &expected,
+                &got,
+                "A transfer does not change the total.",
+            ));
+        }
+        self.check(it)
+    }
+
+    /// Checks that snapshot isolation explains all results so far.
+    fn check(&self, it: &Running) -> Outcome<()> {
+        let Err(anomaly) = snapshot::check(&self.history) else {
+            return Ok(());
+        };
+        let (involved, why) = match &*anomaly {
+            Anomaly::NeverWritten { reader, writer, .. }
+            | Anomaly::AbortedRead { reader, writer, .. } => (
+                vec![*reader, *writer],
+                "A transaction reads only committed writes.",
+            ),
+            Anomaly::LostUpdate { writers, .. } => (
+                writers.to_vec(),
+                "Of two transactions that overwrite the same value, only one may commit.",
+            ),
+            Anomaly::Circle(circle) => (
+                circle.iter().map(|(number, _)| *number).collect(),
+                "A transaction has missed a write that belongs to its snapshot. The circle ends where it begins.\n\
+                 A --1-> B: B read A's write of key 1. A ~~1~> B: A did not see B's write of key 1. A --time-> B: B began after A.",
+            ),
+        };
+        Err(self.failure(
+            it,
+            involved,
+            "snapshot isolation",
+            &anomaly.to_string(),
+            why,
+        ))
+    }
+
+    /// Returns a failure whose timeline shows only the `involved` transactions.
+    fn failure(
+        &self,
+        it: &Running,
+        mut involved: Vec<usize>,
+        expected: &str,
+        got: &str,
+        why: &str,
+    ) -> Stop {
+        involved.sort_unstable();
+        involved.dedup();
+        let mut stop = self.cluster.failure(&it.client, expected, got, why);
+        if let Stop::Failed(failure) = &mut stop {
+            failure.timeline = involved
+                .iter()
+                .filter_map(|number| self.stories.get(*number).cloned())
+                .collect();
+            failure
+                .timeline
+                .push("(the file timeline.txt has all messages)".into());
+        }
+        stop
+    }
+}
+
+impl Running {
+    /// Returns whether the current call is `commit`. It follows `begin`, the reads, and the two writes of a transfer.
+    fn is_committing(&self) -> bool {
+        let writes = if self.accounts.len() == 2 { 2 } else { 0 };
+        self.step == 1 + self.accounts.len() + writes
+    }
+}

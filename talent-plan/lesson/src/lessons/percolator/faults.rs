@@ -1,0 +1,273 @@
+//! The stages that disturb one commit. Each stage tries its fault at the first message of the commit, then at the second, and so on.
+
+use serde_json::{Value, json};
+
+use super::cluster::{Action, CALL_LIMIT, Cluster};
+use super::hints;
+use super::isolation::{ONE as READER, TWO};
+use crate::{Hint, Outcome, Trial};
+
+/// The highest number of messages after which a fault begins. A commit of two keys needs about ten.
+const MOST_MESSAGES: usize = 40;
+
+const ATOMIC: &str =
+    "The writer changes both keys in one transaction, so a reader sees both changes or none.";
+
+/// A commit that changes two keys on different stores from "old" to "new". Its fault has just begun.
+struct Case<'a, 'b> {
+    cluster: &'a mut Cluster<'b>,
+    writer: &'a str,
+    /// The keys, in the order in which the reader reads them.
+    keys: [&'a str; 2],
+}
+
+/// Runs `test` for each message of a commit, and for both orders of the keys.
+fn at_each_message(
+    cluster: &mut Cluster<'_>,
+    action: Action,
+    scenario: &str,
+    test: fn(&mut Case<'_, '_>) -> Outcome<()>,
+) -> Outcome<()> {
+    for after in 0..MOST_MESSAGES {
+        for is_reversed in [false, true] {
+            // Each case has new keys, so that the locks of earlier cases do not disturb it.
+            let number = cluster.now();
+            let (bob, sue) = (format!("bob-{number}"), format!("sue-{number}"));
+            let writer = format!("client-{}", 2 + cluster.killed());
+            cluster.begin_scenario("");
+            cluster.write(&writer, &[&bob, &sue], "old")?;
+            cluster.begin_scenario(scenario);
+            cluster.note(&format!("{bob} and {sue} are \"old\""));
+            cluster.begin(&writer)?;
+            cluster.set(&writer, &[&bob, &sue], "new")?;
+            cluster.plan_fault(&writer, action, after);
+            cluster.begin_call(&writer, json!({"event": "commit"}))?;
+            cluster.run_until(CALL_LIMIT, Cluster::fault_has_begun)?;
+            if !cluster.fault_has_begun() {
+                cluster.repair();
+                return cluster.finish_call(&writer).map(drop);
+            }
+            let keys = if is_reversed {
+                [&*sue, &*bob]
+            } else {
+                [&*bob, &*sue]
+            };
+            test(&mut Case {
+                cluster,
+                writer: &writer,
+                keys,
+            })?;
+        }
+    }
+    Ok(())
+}
+
+impl Case<'_, '_> {
+    /// Begins a transaction that reads both keys, and returns their common value.
+    fn read(&mut self) -> Outcome<Value> {
+        self.cluster.begin(READER)?;
+        let first = self.cluster.get(READER, self.keys[0])?;
+        self.read_second(first)
+    }
+
+    /// Checks that the reader's second key has the value of its first key, and returns this value.
+    fn read_second(&mut self, first: Value) -> Outcome<Value> {
+        if first != "old" && first != "new" {
+            let why = "The key has had only these two values.";
+            return Err(self.cluster.failure(
+                READER,
+                "\"old\" or \"new\"",
+                &first.to_string(),
+                why,
+            ));
+        }
+        self.cluster
+            .reads(READER, &self.keys[1..], first.clone(), ATOMIC)?;
+        Ok(first)
+    }
+
+    /// Checks that the reader still reads `seen`, and ends its transaction.
+    fn read_again(&mut self, seen: &Value) -> Outcome<()> {
+        let why = "A transaction that reads a key twice gets the same value.";
+        self.cluster.reads(READER, &self.keys, seen.clone(), why)?;
+        self.cluster.commit(READER).map(drop)
+    }
+
+    /// Waits for the writer's commit, and returns its outcome.
+    fn outcome(&mut self) -> Outcome<Value> {
+        Ok(self.cluster.finish_call(self.writer)?["outcome"].clone())
+    }
+
+    fn must_commit(&mut self, why: &str) -> Outcome<Value> {
+        match self.outcome()? {
+            outcome if outcome == "committed" => Ok(outcome),
+            other => {
+                Err(self
+                    .cluster
+                    .failure(self.writer, "\"committed\"", &other.to_string(), why))
+            }
+        }
+    }
+
+    /// Checks that a new transaction agrees with the writer's outcome, and with the value that an earlier reader has `seen`.
+    fn check_end(&mut self, outcome: &Value, seen: &Value) -> Outcome<()> {
+        let value = self.read()?;
+        let (expected, why) = match outcome.as_str() {
+            Some("committed") => (
+                "new",
+                "The commit returned `committed` before this transaction began.",
+            ),
+            Some("aborted") => (
+                "old",
+                "The commit returned `aborted`, so its writes must never be visible.",
+            ),
+            _ => ("", ""),
+        };
+        if !expected.is_empty() && value != expected {
+            return Err(self.cluster.failure(
+                READER,
+                &format!("{expected:?}"),
+                &value.to_string(),
+                why,
+            ));
+        }
+        if seen == "new" && value != "new" {
+            let why = "An earlier transaction has already read the new value.";
+            return Err(self
+                .cluster
+                .failure(READER, "\"new\"", &value.to_string(), why));
+        }
+        self.cluster.commit(READER).map(drop)
+    }
+
+    /// Checks that a transaction that only writes the keys commits if the application repeats it.
+    fn overwrite(&mut self) -> Outcome<()> {
+        let deadline = self.cluster.now() + CALL_LIMIT;
+        loop {
+            self.cluster.begin(READER)?;
+            self.cluster.set(READER, &self.keys[..1], "newer")?;
+            let outcome = self.cluster.commit(READER)?;
+            if outcome == "committed" {
+                return Ok(());
+            }
+            if self.cluster.now() > deadline {
+                let why = "A writer must also remove expired locks. This one has tried for 10 s.";
+                return Err(self.cluster.failure(
+                    READER,
+                    "\"committed\"",
+                    &outcome.to_string(),
+                    why,
+                ));
+            }
+            self.cluster.run_for(2500)?;
+        }
+    }
+}
+
+fn stage(
+    trial: &Trial,
+    hint: Hint,
+    action: Action,
+    scenario: &str,
+    test: fn(&mut Case<'_, '_>) -> Outcome<()>,
+) -> Outcome {
+    at_each_message(&mut Cluster::start(trial, hint)?, action, scenario, test)?;
+    Ok(None)
+}
+
+pub(super) fn slow_writer(trial: &Trial) -> Outcome {
+    let scenario = "The network delays the writer's messages for 60 ms.";
+    stage(trial, hints::WAIT, Action::Hold, scenario, |case| {
+        let has_returned = !case.cluster.is_busy(case.writer);
+        // The delay is shorter than the timeout of the starters, because repeated requests belong to the next stage.
+        let end = case.cluster.now() + 60;
+        case.cluster.begin(READER)?;
+        case.cluster
+            .begin_call(READER, json!({"event": "get", "key": case.keys[0]}))?;
+        case.cluster
+            .run_for(end.saturating_sub(case.cluster.now()))?;
+        case.cluster.repair();
+        let first = case.cluster.finish_call(READER)?["value"].clone();
+        let outcome =
+            case.must_commit("The writer is alive, and its locks live for at least 500 ms.")?;
+        if has_returned && first != "new" {
+            let why = "The commit returned `committed` before this transaction began.";
+            return Err(case
+                .cluster
+                .failure(READER, "\"new\"", &first.to_string(), why));
+        }
+        let seen = case.read_second(first)?;
+        case.read_again(&seen)?;
+        case.check_end(&outcome, &seen)
+    })
+}
+
+pub(super) fn lost_message(trial: &Trial) -> Outcome {
+    let scenario = "The network loses one message.";
+    let mut cluster = Cluster::start(trial, hints::RETRY)?;
+    cluster.begin_scenario(scenario);
+    // These are the requests and replies of `begin` and `get`.
+    for after in 0..4 {
+        cluster.plan_fault(READER, Action::LoseOne, after);
+        cluster.begin(READER)?;
+        cluster.reads(READER, &["bob"], Value::Null, "The key was never written.")?;
+        cluster.repair();
+        cluster.commit(READER)?;
+    }
+    at_each_message(&mut cluster, Action::LoseOne, scenario, |case| {
+        let outcome = case.must_commit(
+            "The client repeats the request, and the store accepts a repeated request.",
+        )?;
+        case.check_end(&outcome, &Value::Null)
+    })?;
+    Ok(None)
+}
+
+pub(super) fn dead_client(trial: &Trial) -> Outcome {
+    let scenario = "The writer dies during its commit.";
+    let mut cluster = Cluster::start(trial, hints::RESOLVE)?;
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
+        let result = case.cluster.take_result(case.writer).unwrap_or_default();
+        case.cluster.kill(case.writer);
+        case.check_end(&result["outcome"], &Value::Null)
+    })?;
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
+        case.cluster.kill(case.writer);
+        case.overwrite()
+    })?;
+    Ok(None)
+}
+
+pub(super) fn outage(trial: &Trial) -> Outcome {
+    let mut cluster = Cluster::start(trial, hints::UNKNOWN)?;
+    let scenario = "The writer's network fails for 3 s.";
+    at_each_message(&mut cluster, Action::LoseAll, scenario, |case| {
+        case.cluster.run_for(3000)?;
+        case.cluster.repair();
+        let outcome = case.outcome()?;
+        case.check_end(&outcome, &Value::Null)
+    })?;
+    cluster.begin_scenario(
+        "The oracle is not reachable for 3 s. `begin` cannot fail, so it must keep trying.",
+    );
+    cluster.plan_fault("oracle", Action::LoseAll, 0);
+    cluster.begin_call(TWO, json!({"event": "begin"}))?;
+    cluster.run_for(3000)?;
+    cluster.repair();
+    cluster.finish_call(TWO)?;
+    cluster.reads(TWO, &["bob"], Value::Null, "The key was never written.")?;
+    Ok(None)
+}
+
+pub(super) fn late_messages(trial: &Trial) -> Outcome {
+    let scenario = "The writer seems dead to the reader, but its messages arrive later.";
+    stage(trial, hints::LATE, Action::Hold, scenario, |case| {
+        let seen = case.read()?;
+        case.cluster.repeat_earlier_messages();
+        case.cluster.repair();
+        let outcome = case.outcome()?;
+        case.cluster.run_for(100)?;
+        case.read_again(&seen)?;
+        case.check_end(&outcome, &seen)
+    })
+}

@@ -1,0 +1,3 @@
+module go-join
+
+go 1.21

@@ -1,0 +1,3 @@
+module go-mapreduce
+
+go 1.21

@@ -1,0 +1,3 @@
+module percolator
+
+go 1.19
