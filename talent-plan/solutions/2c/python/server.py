@@ -1,0 +1,5 @@
+from persistence import Persistence
+
+
+class Server(Persistence):
+    """The server of lab 2C. Add the next lab here."""
