@@ -1,4 +1,4 @@
-//! Tests of the simulated cluster without random clients and faults.
+//! Tests of the simulated cluster without random clients and faults, and of the core in the stages of the course.
 
 use std::time::Duration;
 
@@ -49,4 +49,21 @@ fn paused_leader_steps_down_when_it_continues() {
         alone.next_time().is_some(),
         "the server must still have timers after its pause"
     );
+}
+
+#[test]
+fn core_passes_the_cluster_stages_of_the_course() {
+    let words = [env!("CARGO_BIN_EXE_raft-lesson")];
+    let program = lesson::Program::new(&words, ".".as_ref()).unwrap();
+    for lab in ["2a", "2b", "2c", "2d", "3a", "3b"] {
+        let lab = lesson::lessons::find(lab).unwrap();
+        let stages = lab.stages.iter();
+        let stages: Vec<_> = stages
+            .filter(|stage| stage.title.starts_with("Cluster:"))
+            .collect();
+        assert!(!stages.is_empty(), "{}", lab.title);
+        for stage in stages {
+            lesson::run::assert_passes_stage(lab, stage, &program);
+        }
+    }
 }

@@ -189,6 +189,12 @@ lesson_tests! {
     server_5: "5",
 
     // Raft
+    raft_2a: "2a",
+    raft_2b: "2b",
+    raft_2c: "2c",
+    raft_2d: "2d",
+    raft_3a: "3a",
+    raft_3b: "3b",
 
     // Percolator
     percolator: "percolator",

@@ -3,7 +3,10 @@
 mod command_line;
 mod go_track;
 mod percolator;
+mod raft;
 pub mod server;
+
+pub use raft::story;
 
 use crate::Stage;
 
@@ -28,7 +31,7 @@ const GROUPS: &[&[Lesson]] = &[
     // Milestones 3 to 5
     server::LESSONS,
     // Raft
-
+    raft::LESSONS,
     // Percolator
     percolator::LESSONS,
     // Zero knowledge

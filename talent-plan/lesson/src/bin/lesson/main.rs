@@ -3,6 +3,7 @@
 mod compare;
 mod hint;
 mod new;
+mod story;
 mod test;
 
 use std::process::ExitCode;
@@ -39,6 +40,8 @@ enum Command {
     Hint(hint::Arguments),
     /// Measure your store and the project's under the same load
     Compare(compare::Arguments),
+    /// Print what happens in one simulated run of a Raft cluster
+    Story(story::Arguments),
 }
 
 fn main() -> ExitCode {
@@ -48,6 +51,7 @@ fn main() -> ExitCode {
         Some(Command::New(arguments)) => new::run(&arguments),
         Some(Command::Hint(arguments)) => hint::run(&arguments),
         Some(Command::Compare(arguments)) => compare::run(&arguments),
+        Some(Command::Story(arguments)) => story::run(&arguments),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error}");

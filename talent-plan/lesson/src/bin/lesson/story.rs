@@ -1,0 +1,63 @@
+//! `lesson story`: prints one simulated run of a Raft cluster.
+
+use std::io::Write;
+use std::process::ExitCode;
+
+use lesson::repository::Repository;
+use lesson::{Error, Lesson, Stop, Trial, lessons};
+
+#[derive(clap::Args)]
+pub(crate) struct Arguments {
+    /// A Raft lab, from 2a to 3b
+    #[arg(value_parser = lessons::find)]
+    lesson: &'static Lesson,
+    /// Number that determines all delays and timeouts of the run
+    #[arg(long, default_value_t = 1)]
+    seed: u64,
+    /// Run the program in the current repository instead of the course's Python solution
+    #[arg(long)]
+    mine: bool,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
+    let lesson = arguments.lesson;
+    let no_story = || {
+        format!(
+            "lesson {} has no story; use a Raft lab, from 2a to 3b",
+            lesson.name
+        )
+    };
+    if lesson.series != "raft" {
+        return Err(no_story().into());
+    }
+    let directory = tempfile::tempdir()?;
+    let repository = if arguments.mine {
+        Repository::current()?
+    } else {
+        let solved = [lesson.earlier(), vec![lesson]].concat();
+        Repository::create(directory.path(), lesson, &solved, "python")?
+    };
+    let trial = Trial {
+        program: repository.build()?,
+        directory: directory.path().to_owned(),
+    };
+    let (lines, outcome) = lessons::story(lesson, &trial, arguments.seed).ok_or_else(no_story)?;
+    let mut stdout = command_line::stdout();
+    writeln!(
+        stdout,
+        "    ms  where     event  => what it changed\n{}",
+        lines.join("\n")
+    )?;
+    match outcome {
+        Ok(()) => Ok(ExitCode::SUCCESS),
+        Err(Stop::CannotTest(reason)) => Err(reason.into()),
+        Err(Stop::Failed(failure)) => {
+            writeln!(
+                stdout,
+                "\nexpected  {}\ngot       {}\nwhy       {}",
+                failure.expected, failure.got, failure.why
+            )?;
+            Ok(ExitCode::FAILURE)
+        }
+    }
+}

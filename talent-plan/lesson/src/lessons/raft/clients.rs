@@ -1,0 +1,223 @@
+//! The clients of labs 3A and 3B. Each reply is checked for linearizability when it arrives.
+
+use std::collections::BTreeMap;
+
+use history::{Call, Operation, Told, Verdict};
+use serde_json::{Value, json};
+
+use super::answer::Reply;
+use super::cluster::{Cluster, Due, Source};
+use super::rules;
+use crate::Outcome;
+
+/// A client asks the next server after this many milliseconds without a reply.
+const RETRY_MS: u64 = 100;
+/// No client puts a value to this key, so a wrong increment is never overwritten.
+const COUNTER: &str = "y";
+const KEYS: [&str; 2] = ["x", COUNTER];
+/// Client 1 only reads, so it stays with a server that gives it outdated values.
+const READER: u64 = 1;
+const CLIENTS: u64 = 4;
+/// The search for an order ends without a result after this many states.
+const SEARCH_STATES: usize = 100_000;
+/// The number of requests that a failure shows.
+const SHOWN_REQUESTS: usize = 10;
+
+#[derive(Default)]
+pub(super) struct Clients {
+    clients: BTreeMap<u64, Client>,
+    requests: Vec<Request>,
+}
+
+#[derive(Default)]
+struct Client {
+    /// The server that the client asks.
+    server: u64,
+    /// The number of its latest request.
+    number: u64,
+    /// The position of the request that has no reply yet.
+    waiting: Option<usize>,
+    /// The time at which the client sends next.
+    timer: u64,
+}
+
+struct Request {
+    client: u64,
+    key: &'static str,
+    call: Call,
+}
+
+impl Request {
+    fn command(&self) -> Value {
+        match self.call.operation {
+            Operation::Set(value) => json!(["put", self.key, value]),
+            Operation::Increment => json!(["increment", self.key]),
+            _ => json!(["get", self.key]),
+        }
+    }
+
+    /// Returns the meaning of a result, or `None` if it has the wrong type for this request.
+    fn told(&self, result: &Value) -> Option<Told> {
+        match self.call.operation {
+            Operation::Set(_) => (result == "OK").then_some(Told::Done),
+            Operation::Increment => result.as_i64().map(Told::Number),
+            _ if result.is_null() => Some(Told::Value(None)),
+            _ => Some(Told::Value(Some(result.as_i64()?))),
+        }
+    }
+
+    fn describe(&self) -> String {
+        let end = match self.call.returned {
+            None => "no reply yet".to_owned(),
+            Some((at, Told::Done)) => format!("\"OK\" at {at}"),
+            Some((at, Told::Number(number))) => format!("{number} at {at}"),
+            Some((at, Told::Value(value))) => format!("{} at {at}", json!(value)),
+        };
+        format!(
+            "client {} sent {} at {}: {end}",
+            self.client,
+            self.command(),
+            self.call.called
+        )
+    }
+}
+
+impl Cluster<'_> {
+    pub(super) fn start_clients(&mut self) {
+        for id in 1..=CLIENTS {
+            self.clients.clients.entry(id).or_default().server = 1;
+            self.set_timer(id, id);
+        }
+    }
+
+    /// Runs until each client has got the replies to `count` more requests.
+    pub(super) fn expect_replies(&mut self, count: u64) -> Outcome<()> {
+        let done = |client: &Client| client.number - u64::from(client.waiting.is_some());
+        let before: Vec<_> = self.clients.clients.values().map(done).collect();
+        let slow = |cluster: &Self| {
+            let mut clients = cluster.clients.clients.iter().zip(&before);
+            let found = clients.find(|((_, client), before)| done(client) < *before + count);
+            found.map(|((id, client), _)| (*id, done(client) + 1))
+        };
+        let seconds = 5 + count;
+        self.run_until(seconds * 1000, |cluster| slow(cluster).is_none())?;
+        let Some((id, number)) = slow(self) else {
+            return Ok(());
+        };
+        let expected = format!("{count} more replies to each client within {seconds} s");
+        let got = format!("client {id} has no reply to its request {number}");
+        Err(self.failure_of(&self.ids(), &expected, &got, &rules::SERVES))
+    }
+
+    /// Gives a server a copy of the only request of a further client, which ignores all replies.
+    pub(super) fn send_single_request(&mut self, server: u64) -> Outcome<()> {
+        let (client, requests) = (CLIENTS + 1, &mut self.clients.requests);
+        let call = Call {
+            operation: Operation::Increment,
+            called: self.now,
+            returned: None,
+        };
+        let request = Request {
+            client,
+            key: COUNTER,
+            call,
+        };
+        let event = json!({"event": "request", "client": client, "number": 1, "command": request.command()});
+        if requests.iter().all(|request| request.client != client) {
+            requests.push(request);
+        }
+        self.deliver(server, event)
+    }
+
+    fn set_timer(&mut self, id: u64, ms: u64) {
+        self.clients.clients.entry(id).or_default().timer = self.now + ms;
+        self.plan(self.now + ms, Due::Client(id));
+    }
+
+    /// Sends a new request, or the waiting request to the next server.
+    pub(super) fn send_request(&mut self, id: u64) {
+        let servers = self.ids().len() as u64;
+        let Clients { clients, requests } = &mut self.clients;
+        let Some(client) = clients
+            .get_mut(&id)
+            .filter(|client| client.timer == self.now)
+        else {
+            return;
+        };
+        if client.waiting.is_some() {
+            client.server = client.server % servers + 1;
+        }
+        let position = *client.waiting.get_or_insert_with(|| {
+            let key = self.random.pick(&KEYS).unwrap_or_default();
+            let operation = match self.random.below(5) {
+                _ if id == READER => Operation::Get,
+                0 => Operation::Get,
+                // The values are far apart, so that a reader of the timeline sees which `put` a value comes from.
+                1 | 2 if key != COUNTER => Operation::Set(100 * (requests.len() as i64 + 1)),
+                _ => Operation::Increment,
+            };
+            let call = Call {
+                operation,
+                called: self.now,
+                returned: None,
+            };
+            client.number += 1;
+            requests.push(Request {
+                client: id,
+                key,
+                call,
+            });
+            requests.len() - 1
+        });
+        let event = json!({"event": "request", "client": id, "number": client.number, "command": requests[position].command()});
+        let server = client.server;
+        self.transmit(|| Due::Event(server, event.clone()));
+        self.set_timer(id, RETRY_MS);
+    }
+
+    /// Ends the waiting request of a client, and checks its result. Clients ignore replies to other requests.
+    pub(super) fn receive_reply(&mut self, source: Source, reply: &Reply) -> Outcome<()> {
+        let Clients { clients, requests } = &mut self.clients;
+        let client = clients
+            .get_mut(&reply.client)
+            .filter(|client| client.number == reply.number);
+        let Some((position, client)) =
+            client.and_then(|client| Some((client.waiting.take()?, client)))
+        else {
+            return Ok(());
+        };
+        client.server = source.id;
+        let request = &mut requests[position];
+        let (key, command) = (request.key, request.command());
+        let mut got = format!(
+            "server {} replies {} to {command} of client {}",
+            source.id, reply.result, reply.client
+        );
+        let Some(told) = request.told(&reply.result) else {
+            let expected = r#""OK" for put, a number for increment, and a number or null for get"#;
+            return Err(self.failure(&[source], expected, &got, &rules::REPLY));
+        };
+        request.call.returned = Some((self.now, told));
+        let mut of_key: Vec<_> = requests
+            .iter()
+            .filter(|request| request.key == key)
+            .collect();
+        let calls: Vec<_> = of_key.iter().map(|request| request.call).collect();
+        if history::search(&calls, SEARCH_STATES) == Verdict::Impossible {
+            of_key.sort_by_key(|request| request.call.returned.map_or(u64::MAX, |(at, _)| at));
+            got += &format!(". The last requests for {key}, in the order of their replies:");
+            for request in &of_key[of_key.len().saturating_sub(SHOWN_REQUESTS)..] {
+                got += &format!("\n{}", request.describe());
+            }
+            return Err(self.failure(
+                &[source],
+                "a result that a single server could have given",
+                &got,
+                &rules::LINEARIZABLE,
+            ));
+        }
+        let pause = self.random.between(20, 200);
+        self.set_timer(reply.client, pause);
+        Ok(())
+    }
+}

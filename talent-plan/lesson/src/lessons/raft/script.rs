@@ -1,0 +1,290 @@
+//! Gives prepared events to one server. The script plays all other servers.
+
+use serde_json::{Value, json};
+
+use super::answer::{self, Answer, Disk, Outgoing, Role, without_padding};
+use super::rules::{self, Rule};
+use crate::{Failure, JsonLines, Outcome, Stop, Trial};
+
+/// The number of events, each with its answer, that a failure shows.
+const SHOWN_EVENTS: usize = 4;
+/// The longest time between two heartbeats in milliseconds.
+const HEARTBEAT_MS: u64 = 150;
+/// The longest election timeout in milliseconds.
+const ELECTION_MS: u64 = 1000;
+
+/// Server 1 of a cluster. Time passes only when the script waits.
+pub(super) struct Script<'a> {
+    trial: &'a Trial,
+    process: JsonLines,
+    /// The event `start`, without the disk.
+    start: Value,
+    now: u64,
+    pub disk: Disk,
+    /// The latest answer.
+    pub answer: Answer,
+    /// The messages since the script began to wait, or since the latest other event.
+    pub sent: Vec<Outgoing>,
+    timeline: Vec<String>,
+}
+
+impl<'a> Script<'a> {
+    /// Starts server 1 of a cluster of this size.
+    pub(super) fn start(trial: &'a Trial, servers: u64) -> Outcome<Self> {
+        Self::start_with(trial, json!({"servers": Vec::from_iter(1..=servers)}))
+    }
+
+    /// Starts server 1 with these fields in the event `start`.
+    pub(super) fn start_with(trial: &'a Trial, start: Value) -> Outcome<Self> {
+        let mut script = Self {
+            trial,
+            process: JsonLines::start(trial, "server-1")?,
+            start,
+            now: 1000,
+            disk: Disk::new(),
+            answer: Answer::default(),
+            sent: Vec::new(),
+            timeline: Vec::new(),
+        };
+        script.send_start()?;
+        Ok(script)
+    }
+
+    /// Replaces the process by a new one, which gets only the disk.
+    pub(super) fn restart(&mut self) -> Outcome<()> {
+        self.process = JsonLines::start(
+            self.trial,
+            &format!("server-1-after-event-{}", self.timeline.len()),
+        )?;
+        self.send_start()
+    }
+
+    fn send_start(&mut self) -> Outcome<()> {
+        let mut event = self.start.clone();
+        event["event"] = "start".into();
+        event["id"] = 1.into();
+        event["seed"] = 7.into();
+        event["disk"] = self.disk.clone().into();
+        self.event(event)
+    }
+
+    /// Gives the server an event.
+    pub(super) fn event(&mut self, mut event: Value) -> Outcome<()> {
+        event["now"] = self.now.into();
+        if event["event"] != "wake" {
+            self.sent.clear();
+        }
+        self.answer = self.process.ask(&event)?;
+        answer::write(&mut self.disk, &self.answer.write);
+        self.sent.extend(self.answer.send.iter().cloned());
+        let answer = serde_json::to_string(&self.answer).unwrap_or_default();
+        let (event, answer) = (
+            without_padding(&event.to_string()),
+            without_padding(&answer),
+        );
+        self.timeline
+            .push(format!("> {event:.400}\n< {answer:.400}"));
+        let expected = format!("`wake` later than {}", self.now);
+        let got = format!("`wake` is {}", self.answer.wake);
+        self.expect(self.answer.wake > self.now, &expected, &got, &rules::WAKE)
+    }
+
+    /// Gives the server a message from another server.
+    pub(super) fn receive(&mut self, from: u64, message: &Value) -> Outcome<()> {
+        self.event(json!({"event": "message", "from": from, "message": message}))
+    }
+
+    /// Lets up to `ms` milliseconds pass, until `is_done` holds. Wakes the server when it has asked for it.
+    pub(super) fn wait(&mut self, ms: u64, is_done: impl Fn(&Self) -> bool) -> Outcome<()> {
+        let end = self.now + ms;
+        self.sent.clear();
+        while self.answer.wake <= end {
+            self.now = self.answer.wake;
+            self.event(json!({"event": "wake"}))?;
+            if is_done(self) {
+                return Ok(());
+            }
+        }
+        self.now = end;
+        Ok(())
+    }
+
+    /// Waits until the server starts an election.
+    pub(super) fn time_out(&mut self) -> Outcome<()> {
+        let (term, wake) = (self.answer.term, self.answer.wake);
+        let expected = format!("`wake` at most {ELECTION_MS} ms after {}", self.now);
+        self.expect(
+            wake <= self.now + ELECTION_MS,
+            &expected,
+            &format!("`wake` is {wake}"),
+            &rules::WAKE,
+        )?;
+        self.wait(ELECTION_MS, |script| {
+            script.answer.term != term || script.answer.role == Role::Leader
+        })?;
+        self.expect_state(Role::Candidate, term + 1, &rules::ELECTION)
+    }
+
+    /// Makes the server the leader of a cluster of three.
+    pub(super) fn elect(&mut self) -> Outcome<()> {
+        self.time_out()?;
+        let term = self.answer.term;
+        self.receive(2, &vote(term, true))?;
+        self.expect_state(Role::Leader, term, &rules::MAJORITY)
+    }
+
+    /// Waits for the next heartbeat, unless the server has just sent a message for which `is_wanted` holds. Returns this message.
+    pub(super) fn next_message(
+        &mut self,
+        is_wanted: impl Fn(&Outgoing) -> bool,
+    ) -> Outcome<Option<Value>> {
+        if !self.sent.iter().any(&is_wanted) {
+            self.wait(HEARTBEAT_MS, |script| script.sent.iter().any(&is_wanted))?;
+        }
+        let found = self.sent.iter().rfind(|sent| is_wanted(sent));
+        Ok(found.map(|sent| sent.message.clone()))
+    }
+
+    pub(super) fn expect(
+        &self,
+        holds: bool,
+        expected: &str,
+        got: &str,
+        rule: &Rule,
+    ) -> Outcome<()> {
+        if holds {
+            return Ok(());
+        }
+        let shown = &self.timeline[self.timeline.len().saturating_sub(SHOWN_EVENTS)..];
+        Err(Stop::from(Failure {
+            timeline: shown
+                .iter()
+                .flat_map(|pair| pair.lines())
+                .map(str::to_owned)
+                .collect(),
+            commands: vec![self.process.replay()],
+            expected: without_padding(expected),
+            got: format!("{:.400}", without_padding(got)),
+            why: rule.why.to_owned(),
+            hint: rule.hint,
+        }))
+    }
+
+    pub(super) fn expect_state(&self, role: Role, term: u64, rule: &Rule) -> Outcome<()> {
+        let expected = format!("{role} in term {term}");
+        let got = format!("{} in term {}", self.answer.role, self.answer.term);
+        self.expect(expected == got, &expected, &got, rule)
+    }
+
+    /// Checks that the server has sent a message with the fields of `wanted` to server `to`. The message may have more fields.
+    pub(super) fn expect_sent(&self, to: u64, wanted: &Value, rule: &Rule) -> Outcome<()> {
+        let messages = self.sent.iter().filter(|sent| sent.to == to);
+        let messages: Vec<_> = messages.map(|sent| &sent.message).collect();
+        let mut fields = wanted.as_object().into_iter().flatten();
+        let Some(last) = messages.last() else {
+            return self.expect(
+                false,
+                &format!("{wanted} to server {to}"),
+                &format!("no message to server {to} in `send`"),
+                rule,
+            );
+        };
+        let holds = fields.all(|(name, value)| last[name] == *value);
+        self.expect(
+            holds,
+            &format!("{wanted} to server {to}"),
+            &last.to_string(),
+            rule,
+        )
+    }
+
+    /// Checks the field `apply` of the latest answer. The first of `commands` has the index `first`.
+    pub(super) fn expect_applied(&self, first: u64, commands: &[&str], rule: &Rule) -> Outcome<()> {
+        let entry = |(index, command)| json!({"index": index, "command": command});
+        let wanted: Value = (first..).zip(commands).map(entry).collect();
+        self.expect_field("apply", &wanted, &json!(self.answer.apply), rule)
+    }
+
+    /// Checks a field of the latest answer.
+    pub(super) fn expect_field(
+        &self,
+        name: &str,
+        wanted: &Value,
+        got: &Value,
+        rule: &Rule,
+    ) -> Outcome<()> {
+        let describe = |value: &Value| match value.is_null() || *value == json!([]) {
+            true => format!("nothing in `{name}`"),
+            false => format!("\"{name}\": {value}"),
+        };
+        self.expect(wanted == got, &describe(wanted), &describe(got), rule)
+    }
+
+    /// Lets server `from` ask for a vote, and checks the reply. `last` is the index and the term of its last entry.
+    pub(super) fn expect_vote(
+        &mut self,
+        from: u64,
+        term: u64,
+        last: (u64, u64),
+        granted: bool,
+        rule: &Rule,
+    ) -> Outcome<()> {
+        let newest = term.max(self.answer.term);
+        self.receive(from, &json!({"type": "RequestVote", "term": term, "lastLogIndex": last.0, "lastLogTerm": last.1}))?;
+        if term == newest && self.answer.term != term {
+            self.expect_state(Role::Follower, term, &rules::NEWER_TERM)?;
+        }
+        self.expect_sent(from, &vote(newest, granted), rule)
+    }
+
+    /// Gives the server a message from server 2 as leader, and checks that the server accepts it up to the entry `matched`.
+    pub(super) fn expect_accepted(
+        &mut self,
+        message: &Value,
+        matched: u64,
+        rule: &Rule,
+    ) -> Outcome<()> {
+        self.receive(2, message)?;
+        self.expect_sent(2, &acknowledgement(&message["term"], matched), rule)
+    }
+
+    /// Gives the server a message from server 2 as leader, and checks that the server refuses it.
+    pub(super) fn expect_refused(&mut self, message: &Value, rule: &Rule) -> Outcome<()> {
+        self.receive(2, message)?;
+        self.expect_sent(
+            2,
+            &json!({"type": "AppendEntriesReply", "success": false}),
+            rule,
+        )
+    }
+}
+
+pub(super) fn vote(term: u64, granted: bool) -> Value {
+    json!({"type": "RequestVoteReply", "term": term, "voteGranted": granted})
+}
+
+/// Returns an `AppendEntries`. `previous` is an index and a term, and each entry is a term and a command.
+pub(super) fn append(
+    term: u64,
+    previous: (u64, u64),
+    entries: &[(u64, &str)],
+    committed: u64,
+) -> Value {
+    let entry = |(term, command): &(u64, &str)| json!({"term": term, "command": command});
+    json!({
+        "type": "AppendEntries", "term": term, "prevLogIndex": previous.0, "prevLogTerm": previous.1,
+        "entries": Value::from_iter(entries.iter().map(entry)), "leaderCommit": committed,
+    })
+}
+
+pub(super) fn acknowledgement(term: &Value, matched: u64) -> Value {
+    json!({"type": "AppendEntriesReply", "term": term, "success": true, "matchIndex": matched})
+}
+
+/// Returns the index of the last entry in an `AppendEntries` or an `InstallSnapshot`.
+pub(super) fn last_index(message: &Value) -> u64 {
+    let before = message["prevLogIndex"]
+        .as_u64()
+        .or(message["lastIncludedIndex"].as_u64());
+    before.unwrap_or(0) + message["entries"].as_array().map_or(0, Vec::len) as u64
+}

@@ -1,0 +1,125 @@
+//! The events of a simulated run, in words.
+
+use serde_json::Value;
+
+use super::answer::{Answer, without_padding};
+
+/// One line for each event. A line is important if its event changed something.
+#[derive(Default)]
+pub(super) struct Timeline(Vec<(bool, String)>);
+
+impl Timeline {
+    /// Adds something that the simulator did.
+    pub(super) fn note(&mut self, now: u64, actor: &str, text: &str) {
+        self.0.push((
+            true,
+            format!("{now:>6}  {actor:9} {}", without_padding(text)),
+        ));
+    }
+
+    /// Adds an event of server `id` with its answer. `is_new_state` says that the role or the term has changed.
+    pub(super) fn event(&mut self, id: u64, event: &Value, answer: &Answer, is_new_state: bool) {
+        let mut effects = Vec::new();
+        if is_new_state {
+            effects.push(format!("{} in term {}", answer.role, answer.term));
+        }
+        if let Some(granted) = answer
+            .send
+            .iter()
+            .find_map(|sent| sent.message["voteGranted"].as_bool())
+        {
+            effects.push(if granted { "votes for it" } else { "refuses" }.into());
+        }
+        if answer
+            .send
+            .iter()
+            .any(|sent| sent.message["success"] == false)
+        {
+            effects.push("refuses".into());
+        }
+        for (verb, is_null) in [("writes", false), ("removes", true)] {
+            let changes = answer
+                .write
+                .iter()
+                .filter(|(_, value)| value.is_null() == is_null);
+            let keys = list(changes.map(|(key, _)| key.clone()));
+            if !keys.is_empty() {
+                effects.push(format!("{verb} {keys}"));
+            }
+        }
+        if let Some(install) = &answer.install {
+            effects.push(format!("installs snapshot {}", install.index));
+        }
+        if !answer.apply.is_empty() {
+            let entries = answer
+                .apply
+                .iter()
+                .map(|entry| format!("{}={}", entry.index, entry.command));
+            effects.push(format!("applies {}", list(entries)));
+        }
+        if !answer.reply.is_empty() {
+            let replies = answer
+                .reply
+                .iter()
+                .map(|reply| format!("{} to client {}", reply.result, reply.client));
+            effects.push(format!("replies {}", list(replies)));
+        }
+        let arrow = if effects.is_empty() { "" } else { "  => " };
+        let line = format!(
+            "{:>6}  server {id}  {}{arrow}{}",
+            event["now"].to_string(),
+            describe(event),
+            effects.join("; ")
+        );
+        self.0.push((
+            !effects.is_empty() || event["event"] == "propose",
+            without_padding(&line),
+        ));
+    }
+
+    pub(super) fn all(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(_, line)| line.as_str())
+    }
+
+    pub(super) fn important(&self) -> Vec<String> {
+        let important = self.0.iter().filter(|(is_important, _)| *is_important);
+        important.map(|(_, line)| line.clone()).collect()
+    }
+}
+
+/// Joins the items, and shortens a long list.
+fn list(items: impl Iterator<Item = String>) -> String {
+    let items: Vec<_> = items.collect();
+    match items.len() {
+        0..=3 => items.join(", "),
+        length => format!("{} and {} more", items[..2].join(", "), length - 2),
+    }
+}
+
+fn describe(event: &Value) -> String {
+    match event["event"].as_str().unwrap_or_default() {
+        "message" => describe_message(&event["from"], &event["message"]),
+        "propose" => format!("propose {}", event["command"]),
+        "snapshot" => format!("snapshot up to entry {}", event["index"]),
+        "request" => format!(
+            "request {} of client {}: {}",
+            event["number"], event["client"], event["command"]
+        ),
+        other => other.to_owned(),
+    }
+}
+
+fn describe_message(from: &Value, message: &Value) -> String {
+    let mut text = format!(
+        "{} from {from}:",
+        message["type"].as_str().unwrap_or("message")
+    );
+    for (name, value) in message.as_object().into_iter().flatten() {
+        match value {
+            Value::Array(items) => text += &format!(" {name}=[{}]", items.len()),
+            Value::Number(_) | Value::Bool(_) => text += &format!(" {name}={value}"),
+            _ => {}
+        }
+    }
+    text
+}
