@@ -209,6 +209,32 @@ lesson_tests! {
 }
 
 #[test]
+fn compare_counts_the_syncs_of_both_programs() {
+    let lesson = lessons::find("5").unwrap();
+    let bugs = bugs(lesson).bug;
+    let never_syncs = bugs.iter().find(|bug| bug.stage == "sync-before-reply");
+    let (Some((yours, _)), Some((other, program)), Ok(_)) = (
+        solution(lesson, "python", None),
+        solution(lesson, "python", never_syncs),
+        Command::new("strace").arg("-V").output(),
+    ) else {
+        return eprintln!("SKIPPED: this test needs python3 and strace");
+    };
+    let script = other.path().join("other");
+    fs::write(&script, format!("#!/bin/sh\nexec {program} \"$@\"\n")).unwrap();
+    fs::set_permissions(&script, std::os::unix::fs::PermissionsExt::from_mode(0o755)).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_lesson"));
+    command.args(["compare", "--lesson", "5", "--json", "--with"]);
+    let output = command.arg(script).current_dir(&yours).output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    let results: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
+    let syncs = |name: &str| results[name]["syncs_per_1000_writes"].as_f64().unwrap();
+    // One sync covers at most one write of each of the 64 clients.
+    assert!(syncs("yours") >= 1000.0 / 64.0, "{results}");
+    assert!(syncs("other") < 1000.0 / 64.0, "{results}");
+}
+
+#[test]
 fn pages_list_their_stages() {
     for lesson in lessons::all() {
         let page = fs::read_to_string(course::path(lesson.page).unwrap()).unwrap();

@@ -51,27 +51,29 @@ impl Trace {
                 unfinished.insert(thread, (number, first));
             } else if let Some((_, rest)) = text.split_once(" resumed>") {
                 if let Some((start, first)) = unfinished.remove(thread) {
-                    trace.add(format!("{first}{rest}"), start, number, data);
+                    trace.add(&format!("{first}{rest}"), start, number, data);
                 }
             } else {
-                trace.add(text.to_owned(), number, number, data);
+                trace.add(text, number, number, data);
             }
         }
         for (start, first) in unfinished.into_values() {
-            trace.add(first.to_owned(), start, usize::MAX, data);
+            trace.add(first, start, usize::MAX, data);
         }
         trace.calls.sort_by_key(|call| call.start);
         trace
     }
 
-    fn add(&mut self, text: String, start: usize, end: usize, data: &str) {
+    fn add(&mut self, text: &str, start: usize, end: usize, data: &str) {
         let between = |text: &str| Some(text.split_once('<')?.1.split_once('>')?.0.to_owned());
         let name = text.split('(').next().unwrap_or_default();
         let result = text.rsplit_once(" = ").map_or("", |(_, result)| result);
-        let target = between(&text).unwrap_or_default();
+        let target = between(text).unwrap_or_default();
         let (is_socket, is_file) = (target.starts_with("socket:"), target.contains(data));
+        let is_read = name.starts_with("read") || name.starts_with("recv");
+        let has_bytes = result.parse().is_ok_and(|bytes: usize| bytes > 0);
         let mut push = |kind, target: &str| {
-            let (target, text) = (target.to_owned(), text.clone());
+            let (target, text) = (target.to_owned(), text.to_owned());
             self.calls.push(Call {
                 kind,
                 target,
@@ -90,11 +92,8 @@ impl Trace {
             "open" | "openat" => {}
             "sync" | "syncfs" => push(Kind::Sync, ""),
             "fsync" | "fdatasync" => push(Kind::Sync, &target),
-            "read" | "readv" | "recvfrom" | "recvmsg" => {
-                if is_socket && result.parse().is_ok_and(|bytes: usize| bytes > 0) {
-                    push(Kind::Receive, &target);
-                }
-            }
+            _ if is_read && is_socket && has_bytes => push(Kind::Receive, &target),
+            _ if is_read => {}
             _ if is_socket => push(Kind::Send, &target),
             _ if is_file => {
                 push(Kind::Write, &target);
