@@ -51,7 +51,12 @@ fn solution(
     language: &str,
     bug: Option<&Bug>,
 ) -> Option<(TempDir, Program)> {
+    let modules = course::root()
+        .expect("the course")
+        .join("zk-projects/node_modules");
+    let circom = modules.join(".bin/circom2");
     let tool = match language {
+        "circom" => &circom.to_string_lossy(),
         "python" => "python3",
         "rust" => "cargo",
         other => other,
@@ -66,6 +71,9 @@ fn solution(
     let directory = tempfile::tempdir().expect("a temporary directory");
     let solved = [lesson.earlier(), vec![lesson]].concat();
     Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
+    if language == "circom" {
+        std::os::unix::fs::symlink(modules, directory.path().join("node_modules")).expect("a link");
+    }
     if let Some(bug) = bug {
         let path = directory.path().join(&bug.file);
         let source = fs::read_to_string(&path).expect("the file of the bug");
@@ -200,6 +208,9 @@ lesson_tests! {
     percolator: "percolator",
 
     // Zero knowledge
+    password: "password",
+    membership: "membership",
+    mixer: "mixer",
 
     // The Go track
     sort: "sort",

@@ -5,6 +5,7 @@ mod go_track;
 mod percolator;
 mod raft;
 pub mod server;
+mod zero_knowledge;
 
 pub use raft::story;
 
@@ -35,7 +36,7 @@ const GROUPS: &[&[Lesson]] = &[
     // Percolator
     percolator::LESSONS,
     // Zero knowledge
-
+    zero_knowledge::LESSONS,
     // The Go track
     go_track::LESSONS,
 ];

@@ -1,0 +1,52 @@
+//! The inputs with which the stages test a circuit. The hashes in the files are those of circomlib's Poseidon.
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+
+/// Values of inputs, by name.
+pub(super) type Input = Map<String, Value>;
+
+/// A file in the directory `examples`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Examples {
+    /// The names of the public inputs.
+    pub(super) public: Vec<String>,
+    pub(super) users: Vec<User>,
+}
+
+/// An honest user.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct User {
+    pub(super) name: String,
+    /// A valid input.
+    pub(super) input: Input,
+    /// Each entry changes one input, and the hashes that depend on it. The result is valid, but only if all values of the entry are applied.
+    pub(super) valid_changes: Vec<Input>,
+    /// Each entry leads to the same root, with a position that the tree does not have.
+    pub(super) position_attacks: Vec<Input>,
+}
+
+impl Examples {
+    /// Returns the examples of a lesson, for a circuit with these signals.
+    pub(super) fn of(lesson: &str, has_signal: impl Fn(&str) -> bool) -> Self {
+        let text = match lesson {
+            "password" => include_str!("examples/password.json"),
+            "membership" => include_str!("examples/membership.json"),
+            // The circuit of the crate `mixer` has ten levels, with four children in each node.
+            _ if has_signal("path[9][2]") => include_str!("examples/mixer-production.json"),
+            _ => include_str!("examples/mixer.json"),
+        };
+        serde_json::from_str(text).expect("the examples are valid")
+    }
+}
+
+impl User {
+    /// Returns the user's input with the values of `changes`.
+    pub(super) fn with(&self, changes: &Input) -> Input {
+        let mut input = self.input.clone();
+        input.extend(changes.clone());
+        input
+    }
+}

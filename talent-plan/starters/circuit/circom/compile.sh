@@ -1,0 +1,17 @@
+# Compiles circuit.circom into the directory `target`.
+set -e
+
+if [ -x node_modules/.bin/circom2 ]; then
+    circom=node_modules/.bin/circom2
+elif command -v circom >/dev/null; then
+    circom=circom
+else
+    echo "The compiler circom is not installed. Install Node.js, and run this command in $PWD:" >&2
+    echo "    npm install --prefix . circom2" >&2
+    echo "Or install circom itself: https://docs.circom.io/getting-started/installation/" >&2
+    exit 1
+fi
+
+mkdir -p target
+# With --O0, the compiler keeps all signals, so that the audit can examine them.
+$circom circuit.circom --r1cs --wasm --sym --O0 -o target >target/circom.log
