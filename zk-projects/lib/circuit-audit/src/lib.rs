@@ -158,7 +158,7 @@ pub fn audit(
     }
     findings.extend(lints::unused(&original, scope.removed_inputs));
     findings.extend(lints::unsatisfiable(&original));
-    findings.extend(lints::selectors(&original, facts));
+    findings.extend(lints::selectors(system, facts));
     findings.extend(lints::not_computed(&scope.computed, &analysis.computed));
     if !scope.ranges.is_empty() {
         let own_facts = Facts::new(system, std::iter::empty());

@@ -31,6 +31,20 @@ fn selector_without_a_bit_constraint_is_reported() {
     }
 }
 
+/// With `--O0`, circom copies each signal that it passes to a component.
+#[test]
+fn copied_selector_without_a_bit_constraint_is_reported() {
+    let mut circuit = Circuit::new(&[], &[1, 30, 40]);
+    let copy = circuit.hint(Fr::from(1_u8));
+    circuit.assert(wire(1), one(), wire(copy));
+    let out = circuit.hint(Fr::from(40_u8));
+    let difference = minus(&wire(3), &wire(2));
+    circuit.assert(wire(copy), difference, minus(&wire(out), &wire(2)));
+    assert_eq!(classes(&circuit.audit()), [FindingKind::SelectorNotBoolean]);
+    circuit.make_bit(copy);
+    assert!(circuit.audit().is_clean());
+}
+
 #[test]
 fn audit_reports_a_onehot_selector_that_is_not_boolean() {
     let mut circuit = Circuit::new(&[], &[1, 0, 30, 40]);
