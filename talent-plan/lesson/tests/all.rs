@@ -1,6 +1,7 @@
 //! Tests the stages with our solutions, and with the bugs in the directory `bugs`.
 
 use std::fs;
+use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Command;
 use std::time::Duration;
@@ -12,6 +13,12 @@ use tempfile::TempDir;
 
 /// If this variable is set, the tests also check the solutions in all languages, and that each bug passes all earlier stages.
 const THOROUGH: &str = "KEYPROOF_LESSON_THOROUGH";
+
+/// The compiler that `npm ci` installs in `zk-projects`.
+const CIRCOM: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../../zk-projects/node_modules/.bin/circom2"
+);
 
 /// The file `bugs/LESSON.toml`.
 #[derive(Deserialize)]
@@ -45,18 +52,28 @@ fn bugs(lesson: &Lesson) -> Bugs {
     toml::from_str(&fs::read_to_string(path).expect("each lesson has bugs")).expect("valid bugs")
 }
 
+/// Puts circom where `npm install` would put it. Node.js does not optimise the compiler, which halves the time for a small circuit.
+fn install_circom(repository: &Path) {
+    let directory = repository.join("node_modules/.bin");
+    fs::create_dir_all(&directory).expect("a writable directory");
+    let script = format!(
+        "#!/bin/sh\nexec node --liftoff-only {} \"$@\"",
+        lesson::quote(CIRCOM)
+    );
+    let path = directory.join("circom2");
+    fs::write(&path, script).expect("a writable file");
+    fs::set_permissions(path, fs::Permissions::from_mode(0o755)).expect("an own file");
+}
+
 /// Builds our solution of `lesson`, with a bug if there is one. Returns `None` if the compiler or interpreter is missing.
 fn solution(
     lesson: &'static Lesson,
     language: &str,
     bug: Option<&Bug>,
 ) -> Option<(TempDir, Program)> {
-    let modules = course::root()
-        .expect("the course")
-        .join("zk-projects/node_modules");
-    let circom = modules.join(".bin/circom2");
     let tool = match language {
-        "circom" => &circom.to_string_lossy(),
+        "circom" if Path::new(CIRCOM).exists() => "node",
+        "circom" => CIRCOM,
         "python" => "python3",
         "rust" => "cargo",
         other => other,
@@ -72,7 +89,7 @@ fn solution(
     let solved = [lesson.earlier(), vec![lesson]].concat();
     Repository::create(directory.path(), lesson, &solved, language).expect("a repository");
     if language == "circom" {
-        std::os::unix::fs::symlink(modules, directory.path().join("node_modules")).expect("a link");
+        install_circom(directory.path());
     }
     if let Some(bug) = bug {
         let path = directory.path().join(&bug.file);

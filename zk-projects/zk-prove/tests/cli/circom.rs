@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 
 use tempfile::TempDir;
 
@@ -230,4 +231,23 @@ fn published_hashes_and_beacon_values_are_shown() {
         assert_eq!(shown[1]["iterations_log2"], 11);
         assert!(done(at, &format!("{command} 2.ptau")).contains("c0ffee"));
     }
+}
+
+#[test]
+fn mixer_circuit_passes_the_stages_of_its_lesson() {
+    let projects = test_support::root().join("zk-projects");
+    let compiler = projects.join("node_modules/.bin/circom2");
+    if !compiler.exists() {
+        return test_support::skip("needs `npm ci` in zk-projects");
+    }
+    let place = TempDir::new().unwrap();
+    let output = Command::new(compiler)
+        .args(["withdraw.circom", "--r1cs", "--wasm", "--sym", "--O0", "-o"])
+        .arg(place.path())
+        .current_dir(projects.join("mixer/circom"))
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", test_support::stderr(&output));
+    let circuit = place.path().join("withdraw.r1cs");
+    lesson::run::assert_passes("mixer", &[circuit.to_str().unwrap()]);
 }

@@ -29,6 +29,13 @@ mod with_noir {
         place
     }
 
+    #[test]
+    fn membership_passes_the_stages_of_its_lesson() {
+        let place = with_samples(&["membership"]);
+        let program = place.path().join("membership.json");
+        lesson::run::assert_passes("membership", &[program.to_str().unwrap()]);
+    }
+
     const FILES: &str = "--keys keys --proof proof/proof.json --public proof/public.json";
 
     #[test]

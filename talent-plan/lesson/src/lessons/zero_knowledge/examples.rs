@@ -33,8 +33,11 @@ impl Examples {
     pub(super) fn of(lesson: &str, has_signal: impl Fn(&str) -> bool) -> Self {
         let text = match lesson {
             "password" => include_str!("examples/password.json"),
+            // The project's own circuits have deeper trees, with four children in each node.
+            "membership" if has_signal("signal") && has_signal("position") => {
+                include_str!("examples/membership-production.json")
+            }
             "membership" => include_str!("examples/membership.json"),
-            // The circuit of the crate `mixer` has ten levels, with four children in each node.
             _ if has_signal("path[9][2]") => include_str!("examples/mixer-production.json"),
             _ => include_str!("examples/mixer.json"),
         };

@@ -92,13 +92,10 @@ pub(super) fn positions(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     Ok(None)
 }
 
-/// Checks that a public input can have any value, and that it occurs in a constraint.
+/// Checks that a public input occurs in a constraint. Each user has another value for it, which the circuit must accept.
 pub(super) fn bound(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     let (circuit, examples) = Circuit::open(trial, lesson)?;
     accepts_users(&circuit, &examples, rule)?;
-    let other = Input::from_iter([(rule.input.to_owned(), "987654321987654321987654321".into())]);
-    let input = examples.users[0].with(&other);
-    accepts(&circuit, &input, rule.formula, rule.hint)?;
     if circuit.wasm.is_none() {
         let remark = "`zk-prove noir` binds all public inputs";
         return Ok(Some(remark.to_owned()));
