@@ -25,8 +25,9 @@ const FREE_FAILURES: u32 = 5;
 const FIRST_DELAY: Duration = Duration::from_millis(50);
 /// The longest delay. It is below the usual timeouts of client libraries.
 const MAX_DELAY: Duration = Duration::from_secs(1);
-/// Time after a wrong password in which no delayed password from the same address is checked.
-const PAUSE: Duration = Duration::from_millis(10);
+/// Time after a wrong password in which no delayed password from the same address is checked. A longer time would let a few hundred
+/// guessing connections keep out the other clients of their address.
+const PAUSE: Duration = Duration::from_millis(1);
 /// Time without a wrong password after which an address has no delay any more.
 const FORGET_AFTER: Duration = Duration::from_secs(60);
 /// Number of counters. Addresses with the same hash share one, so an attacker with many addresses can neither fill the memory nor avoid the delay.
@@ -141,7 +142,7 @@ mod tests {
     }
 
     #[test]
-    fn parallel_connections_get_100_guesses_per_second() {
+    fn parallel_connections_get_1000_guesses_per_second() {
         let (mut failures, start) = (Failures::default(), Instant::now());
         for number in 0..10_000 {
             let now = start + Duration::from_micros(100 * number);
@@ -149,7 +150,7 @@ mod tests {
                 failures.add(address(1), now);
             }
         }
-        assert_eq!(failures.count(address(1), start), 100);
+        assert_eq!(failures.count(address(1), start), 1000);
     }
 
     #[test]

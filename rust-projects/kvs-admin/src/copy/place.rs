@@ -105,6 +105,7 @@ impl Opened {
                 run::refuse_node_state(dir)?;
                 match Identity::read_engine(&RealFs, dir) {
                     Ok(Some(EngineKind::Sled)) => Self::Sled(SledDirectory::lock(dir)?),
+                    Err(error @ storage::Error::Io { .. }) => return Err(error.into()),
                     _ => Self::Directory(run::open(dir)?, LocalState::default()),
                 }
             }

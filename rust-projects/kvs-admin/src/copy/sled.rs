@@ -43,13 +43,16 @@ impl SledDirectory {
             }
         }
         let engine = match SledEngine::open(copy.path(), SyncPolicy::Never) {
-            // The message must name the original file, because the copy is removed.
-            Err(Error::LostWrites { file, .. }) => Err(Error::LostWrites {
-                dir: dir.clone(),
-                file: dir.join(file.file_name().unwrap_or_default()),
-            }),
-            opened => opened,
-        }?;
+            // The original may be intact, so the usual advice is wrong.
+            Err(Error::LostWrites { file, .. }) => {
+                return Err(Failure::Copy(format!(
+                    "sled has lost confirmed writes in a temporary copy of {}: run the command again; if it keeps failing, delete {} to continue without these writes",
+                    dir.display(),
+                    dir.join(file.file_name().unwrap_or_default()).display()
+                )));
+            }
+            opened => opened?,
+        };
         Ok(&self.copy.insert((engine, copy)).0)
     }
 }
