@@ -22,7 +22,8 @@ const TABLE: &[(&str, &str)] = &[
     ("resp-server", "wire secrets commands"),
     ("history", ""),
     ("simulation", ""),
-    ("lesson", "history simulation command-line"),
+    ("planted-bugs", ""),
+    ("lesson", "history simulation planted-bugs command-line"),
     ("raft", ""),
     ("raft-log", "raft storage"),
     ("project-1", ""),
@@ -98,7 +99,7 @@ const TABLE: &[(&str, &str)] = &[
         "cluster-tests",
         "storage storage-tikv wire resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
-    ("xtask", ""),
+    ("xtask", "planted-bugs"),
 ];
 
 /// Crates that an application of `zk-prove` may use. An application must not use another application.

@@ -25,6 +25,15 @@ pub fn path(name: &str) -> Result<PathBuf, Error> {
     Ok(root()?.join("talent-plan").join(name))
 }
 
+/// Returns the number in the words `**Time:** about N hours` of a page.
+pub fn hours(page: &str) -> Option<u32> {
+    let mut words = page.split_once("**Time:**")?.1.split_whitespace();
+    match (words.next()?, words.next()?, words.next()?) {
+        ("about", number, unit) if unit.starts_with("hour") => number.parse().ok(),
+        _ => None,
+    }
+}
+
 /// Copies the starter of the series of `lesson` to `target`, and then the solutions of the lessons in `solved`.
 ///
 /// A file of a later solution replaces the file of the same name. `language` is the name of a directory, such as `python`.

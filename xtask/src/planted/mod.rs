@@ -2,7 +2,7 @@
 //!
 //! # What it is
 //!
-//! Each patch in `xtask/planted/` adds a bug of a known class and names the tests that must fail (see [`bug`] for the format). The command copies the
+//! Each patch in `xtask/planted/` adds a bug of a known class and names the tests that must fail (see [`planted_bugs`] for the format). The command copies the
 //! workspace and checks that these tests pass. Then it adds one bug after another and checks that the tests fail.
 //!
 //! # What it guarantees
@@ -15,7 +15,6 @@
 //! It is not part of `.ci/run`, because each bug needs a new build of its crates. `.ci/run` uses `tidy` to check that every patch applies and that
 //! its tests exist.
 
-mod bug;
 mod scratch;
 
 use std::collections::BTreeSet;
@@ -24,13 +23,12 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Instant;
 
-use self::bug::{Bug, TestName};
+use planted_bugs::{Bug, FOLDER, TestName};
+
 use self::scratch::{Outcome, Scratch};
 use crate::metadata::Metadata;
 use crate::run::{Error, doing, read, report, root};
 
-/// Directory of the patches, relative to the workspace.
-const FOLDER: &str = "xtask/planted";
 /// The file with the macro `statement_tests!`, which defines the tests of every statement.
 const STATEMENT_TESTS: &str = "zk-projects/statement-suite/src/lib.rs";
 

@@ -10,9 +10,9 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
+use planted_bugs::{SEEDS_VARIABLE, TestName, ran_nothing};
 use serde::Deserialize;
 
-use super::bug::TestName;
 use crate::run::{Error, doing, root};
 use crate::tidy;
 
@@ -44,12 +44,6 @@ impl fmt::Display for Outcome {
             Self::Absent => "is not there",
             Self::Unbuilt => "does not build",
         })
-    }
-}
-
-impl fmt::Display for TestName {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}::{}", self.file, self.function)
     }
 }
 
@@ -150,7 +144,7 @@ impl Scratch {
             .current_dir(folder)
             .stdout(output)
             .stderr(Stdio::null())
-            .envs(seeds.map(|seeds| ("KEYPROOF_SIM_SEEDS", seeds.to_string())))
+            .envs(seeds.map(|seeds| (SEEDS_VARIABLE, seeds.to_string())))
             .spawn()
             .map_err(doing(format!("run {}", program.executable.display())))?;
         let patience = seeds.map_or(PATIENCE, |_| PATIENCE_WITH_SEEDS);
@@ -234,11 +228,6 @@ fn test_program(message: &str) -> Option<Program> {
     })
 }
 
-/// Returns true if the test program ran no test, because no test has the requested name.
-fn ran_nothing(printed: &str) -> bool {
-    printed.lines().any(|line| line == "running 0 tests")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -258,11 +247,5 @@ mod tests {
         assert_eq!(test_program(&artifact(false, r#""/t/a""#)), None);
         assert_eq!(test_program(&artifact(true, "null")), None);
         assert_eq!(test_program(r#"{"reason":"build-finished"}"#), None);
-    }
-
-    #[test]
-    fn output_without_any_executed_test_is_detected() {
-        assert!(ran_nothing("\nrunning 0 tests\n\ntest result: ok."));
-        assert!(!ran_nothing("\nrunning 10 tests\n"));
     }
 }

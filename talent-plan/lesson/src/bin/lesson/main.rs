@@ -3,6 +3,8 @@
 mod compare;
 mod hint;
 mod new;
+mod plan;
+mod repair;
 mod story;
 mod test;
 
@@ -42,16 +44,24 @@ enum Command {
     Compare(compare::Arguments),
     /// Print what happens in one simulated run of a Raft cluster
     Story(story::Arguments),
+    /// Show the calendar of the course, with hours, prerequisites and your progress
+    Plan(plan::Arguments),
+    /// Find and fix a bug in a copy of keyproof
+    Repair(repair::Arguments),
 }
 
 fn main() -> ExitCode {
     let arguments: Arguments = command_line::parse();
     let result = match arguments.command {
+        None if repair::is_in_copy() => repair::check(),
         None => test::run(&arguments.test),
+        Some(Command::Hint(_)) if repair::is_in_copy() => repair::hint(),
         Some(Command::New(arguments)) => new::run(&arguments),
         Some(Command::Hint(arguments)) => hint::run(&arguments),
         Some(Command::Compare(arguments)) => compare::run(&arguments),
         Some(Command::Story(arguments)) => story::run(&arguments),
+        Some(Command::Plan(arguments)) => plan::run(&arguments),
+        Some(Command::Repair(arguments)) => repair::run(&arguments),
     };
     result.unwrap_or_else(|error| {
         eprintln!("error: {error}");

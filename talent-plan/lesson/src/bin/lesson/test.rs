@@ -92,7 +92,7 @@ fn test_repository(arguments: &Arguments) -> Result<ExitCode, Error> {
         }
     }
     if let Some(advice) = advice.filter(|_| !arguments.json) {
-        println!("\n{advice}");
+        writeln!(command_line::stdout(), "\n{advice}")?;
     }
     Ok(exit_code(first.as_ref()))
 }

@@ -14,25 +14,36 @@
 //! directory, and the test function. With a line `Seeds: 2000`, the simulation (`raft-sim`) must also fail within this number of seeds; such a bug
 //! need not name another test.
 
+use std::fmt;
+
+/// Directory of the patches, relative to the workspace.
+pub const FOLDER: &str = "xtask/planted";
+
+/// The environment variable that sets the number of seeds of the simulation.
+pub const SEEDS_VARIABLE: &str = "KEYPROOF_SIM_SEEDS";
+
 /// A planted bug.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Bug {
+pub struct Bug {
     /// Name of the patch file without extension.
-    pub(crate) name: String,
-    pub(crate) row: String,
-    pub(crate) package: String,
+    pub name: String,
+    /// The row in `docs/security.md`.
+    pub row: String,
+    /// The package that contains the tests.
+    pub package: String,
     /// The tests that must fail.
-    pub(crate) tests: Vec<TestName>,
+    pub tests: Vec<TestName>,
     /// Number of seeds within which the simulation must fail; `None` if it need not fail.
-    pub(crate) seeds: Option<u64>,
+    pub seeds: Option<u64>,
 }
 
 /// A test function and its file.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct TestName {
+pub struct TestName {
     /// Path relative to the package's directory.
-    pub(crate) file: String,
-    pub(crate) function: String,
+    pub file: String,
+    /// Name of the function, without its module.
+    pub function: String,
 }
 
 impl Bug {
@@ -40,7 +51,7 @@ impl Bug {
     ///
     /// # Errors
     /// A message about a missing or invalid line.
-    pub(crate) fn parse(name: &str, text: &str) -> Result<Self, String> {
+    pub fn parse(name: &str, text: &str) -> Result<Self, String> {
         let (header, rest) = text.split_once("\n\n").unwrap_or((text, ""));
         let (mut row, mut package, mut tests, mut seeds) = (None, None, Vec::new(), None);
         for line in header.lines() {
@@ -72,14 +83,14 @@ impl Bug {
     }
 
     /// Returns true if `filter` is a part of the patch file's name, or of the bug's row in `docs/security.md`, such as `S3`.
-    pub(crate) fn matches(&self, filter: &str) -> bool {
+    pub fn matches(&self, filter: &str) -> bool {
         self.row.contains(filter) || self.name.contains(filter)
     }
 }
 
 impl TestName {
     /// Returns the name of the test that runs the simulation in package `raft-sim`.
-    pub(crate) fn simulation() -> Self {
+    pub fn simulation() -> Self {
         Self {
             file: "tests/seeds.rs".to_owned(),
             function: "every_invariant_holds_for_all_seeds".to_owned(),
@@ -101,7 +112,7 @@ impl TestName {
     }
 
     /// Returns the arguments with which `cargo test` builds only the test's file.
-    pub(crate) fn target(&self) -> Vec<&str> {
+    pub fn target(&self) -> Vec<&str> {
         let name = |rest: &'static str| {
             let inside = self.file.strip_prefix(rest)?;
             inside.split(['/', '.']).next()
@@ -117,6 +128,17 @@ impl TestName {
             _ => vec!["--lib"],
         }
     }
+}
+
+impl fmt::Display for TestName {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}::{}", self.file, self.function)
+    }
+}
+
+/// Returns true if the output of a test program shows that no test has the requested name.
+pub fn ran_nothing(printed: &str) -> bool {
+    printed.lines().any(|line| line == "running 0 tests")
 }
 
 #[cfg(test)]
@@ -171,6 +193,12 @@ mod tests {
         ] {
             assert!(Bug::parse("x", &bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn output_without_any_executed_test_is_detected() {
+        assert!(ran_nothing("\nrunning 0 tests\n\ntest result: ok."));
+        assert!(!ran_nothing("\nrunning 10 tests\n"));
     }
 
     #[test]

@@ -1,0 +1,238 @@
+//! `lesson plan`: prints `plan.toml` as a calendar.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use lesson::repository::{DONE, Repository};
+use lesson::{Error, course, lessons};
+use serde::{Deserialize, Serialize};
+
+const WEEKS_PER_MONTH: f64 = 52.0 / 12.0;
+
+/// The number of directory levels that are searched for repositories.
+const SEARCH_DEPTH: u32 = 3;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  lesson plan                              all tracks in twelve months
+  lesson plan --hours 10 --track rust,go   two tracks, with 10 hours per week
+  lesson plan ~/course                     with the progress of the repositories in ~/course")]
+pub(crate) struct Arguments {
+    /// Directories that contain your repositories [default: the current repository or directory]
+    #[arg(value_name = "DIR")]
+    directories: Vec<PathBuf>,
+    /// Hours per week, from 1 to 100 [default: as many as each of the twelve months needs]
+    #[arg(long, value_parser = clap::value_parser!(u32).range(1..=100))]
+    hours: Option<u32>,
+    /// Tracks to show, separated by commas [default: all]
+    #[arg(long, value_delimiter = ',')]
+    track: Vec<Track>,
+    /// Print one JSON object for each item
+    #[arg(long)]
+    json: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize, Serialize, clap::ValueEnum)]
+#[serde(rename_all = "lowercase")]
+enum Track {
+    /// Storage, servers, Raft and transactions
+    Rust,
+    /// Zero-knowledge proofs
+    Zk,
+    /// Parallel programs in Go
+    Go,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Plan {
+    item: Vec<Item>,
+}
+
+/// One thing to read or to build. `plan.toml` describes the fields.
+#[derive(Deserialize, Serialize)]
+#[serde(deny_unknown_fields)]
+struct Item {
+    name: String,
+    month: u32,
+    track: Track,
+    title: String,
+    page: String,
+    #[serde(default)]
+    hours: u32,
+    #[serde(default)]
+    after: Vec<String>,
+    /// `None` if the item is not a lesson.
+    #[serde(skip_deserializing)]
+    progress: Option<Progress>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct Progress {
+    passed: usize,
+    stages: usize,
+}
+
+pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
+    let passed = passed_stages(&repositories(&arguments.directories)?)?;
+    let mut items = load()?;
+    items.retain(|item| arguments.track.is_empty() || arguments.track.contains(&item.track));
+    let mut hours_before = 0;
+    for item in &mut items {
+        if let Some(pace) = arguments.hours {
+            item.month = 1 + hours_before * 12 / (pace * 52);
+        }
+        hours_before += item.hours;
+        item.progress = lessons::find(&item.name).ok().map(|lesson| Progress {
+            passed: passed.get(lesson.name).copied().unwrap_or(0),
+            stages: lesson.stages.len(),
+        });
+    }
+    let mut stdout = command_line::stdout();
+    if arguments.json {
+        for item in &items {
+            writeln!(stdout, "{}", serde_json::to_string(item)?)?;
+        }
+    } else {
+        write_calendar(&mut stdout, &items, arguments.hours)?;
+        write_summary(&mut stdout, &items, arguments.hours)?;
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Reads the items, with the hours that their pages state.
+fn load() -> Result<Vec<Item>, Error> {
+    let read = |name: &str| -> Result<String, Error> {
+        let path = course::path(name)?;
+        Ok(fs::read_to_string(&path)
+            .map_err(|error| format!("cannot read {}: {error}", path.display()))?)
+    };
+    let mut plan: Plan = toml::from_str(&read("plan.toml")?)?;
+    for item in plan.item.iter_mut().filter(|item| item.hours == 0) {
+        item.hours = course::hours(&read(&item.page)?).ok_or_else(|| {
+            format!(
+                "{} has no line with `**Time:** about N hours`; add it, or set `hours` in plan.toml",
+                item.page
+            )
+        })?;
+    }
+    Ok(plan.item)
+}
+
+/// Returns the repositories in and below `directories`. The default is the current repository, or else the current directory.
+fn repositories(directories: &[PathBuf]) -> Result<Vec<Repository>, Error> {
+    let mut found = Vec::new();
+    if directories.is_empty() {
+        let current = std::env::current_dir()?;
+        let repository = current.ancestors().find(|path| is_repository(path));
+        search(repository.unwrap_or(&current), SEARCH_DEPTH, &mut found)?;
+    }
+    for directory in directories {
+        search(directory, SEARCH_DEPTH, &mut found)?;
+        if !directory.is_dir() {
+            return Err(format!(
+                "{} is not a directory; pass a directory that contains your repositories",
+                directory.display()
+            )
+            .into());
+        }
+    }
+    Ok(found)
+}
+
+fn is_repository(directory: &Path) -> bool {
+    directory.join("lesson.toml").is_file()
+}
+
+fn search(directory: &Path, depth: u32, found: &mut Vec<Repository>) -> Result<(), Error> {
+    // A starter has a lesson.toml too, but without progress.
+    const SKIPPED: &[&str] = &["starters", "solutions", "target", "node_modules"];
+    if is_repository(directory) {
+        found.push(Repository::open(directory)?);
+    } else if depth > 0 {
+        for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            if !name.starts_with('.') && !SKIPPED.contains(&name.as_str()) {
+                search(&entry.path(), depth - 1, found)?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Returns the number of passed stages for each lesson. If several repositories have the same lesson, the highest number counts.
+fn passed_stages(repositories: &[Repository]) -> Result<BTreeMap<&'static str, usize>, Error> {
+    let mut passed = BTreeMap::new();
+    for repository in repositories {
+        let failed = |error| format!("{}/lesson.toml: {error}", repository.directory.display());
+        let current = lessons::find(&repository.lesson).map_err(failed)?;
+        if repository.stage != DONE {
+            current.stage(&repository.stage).map_err(failed)?;
+        }
+        for lesson in current.earlier() {
+            passed.insert(lesson.name, lesson.stages.len());
+        }
+        let stages = current.stages.iter();
+        let count = stages.take_while(|stage| stage.name != repository.stage);
+        let highest = passed.entry(current.name).or_default();
+        *highest = count.count().max(*highest);
+    }
+    Ok(passed)
+}
+
+fn write_calendar(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Result<(), Error> {
+    for month in items.chunk_by(|a, b| a.month == b.month) {
+        write!(out, "Month {}", month[0].month)?;
+        if pace.is_none() {
+            let hours: u32 = month.iter().map(|item| item.hours).sum();
+            let per_week = (f64::from(hours) / WEEKS_PER_MONTH).ceil();
+            write!(out, ": {hours} hours, {per_week} per week")?;
+        }
+        writeln!(out)?;
+        for item in month {
+            let progress = match item.progress {
+                Some(Progress { passed, stages }) if passed == stages => "done".to_owned(),
+                Some(Progress { passed, stages }) => format!("{passed}/{stages}"),
+                None => String::new(),
+            };
+            let track = match item.track {
+                Track::Rust => "rust",
+                Track::Zk => "zk",
+                Track::Go => "go",
+            };
+            let (name, hours, title) = (&item.name, item.hours, &item.title);
+            writeln!(out, "{progress:>6}  {name:13}{track:4}{hours:3} h  {title}")?;
+            write!(out, "{:32}{}", "", item.page)?;
+            if !item.after.is_empty() {
+                write!(out, "  (after {})", item.after.join(", "))?;
+            }
+            writeln!(out)?;
+        }
+        writeln!(out)?;
+    }
+    Ok(())
+}
+
+fn write_summary(out: &mut impl Write, items: &[Item], pace: Option<u32>) -> Result<(), Error> {
+    let hours: u32 = items.iter().map(|item| item.hours).sum();
+    write!(out, "{} items, {hours} hours", items.len())?;
+    if let Some(pace) = pace {
+        let weeks = hours.div_ceil(pace);
+        write!(out, ". With --hours {pace}, you finish in week {weeks}")?;
+    }
+    writeln!(out, ". The pages are in {}", course::path("")?.display())?;
+    let lessons = || items.iter().filter_map(|item| Some((item, item.progress?)));
+    let passed: usize = lessons().map(|(_, progress)| progress.passed).sum();
+    let stages: usize = lessons().map(|(_, progress)| progress.stages).sum();
+    writeln!(out, "You have passed {passed} of {stages} stages.")?;
+    let open = || lessons().filter(|(_, progress)| progress.passed < progress.stages);
+    let begun = open().find(|(_, progress)| progress.passed > 0);
+    if let Some((item, _)) = begun.or_else(|| open().next()) {
+        writeln!(out, "Your next lesson is {}: {}", item.name, item.page)?;
+    }
+    Ok(())
+}
