@@ -53,7 +53,7 @@ fn problem(
 }
 
 /// Converts `link` in `file` to a path relative to the workspace's root. Returns `None` if the link leads out of the workspace.
-fn resolve(file: &Path, link: &str) -> Option<PathBuf> {
+pub(crate) fn resolve(file: &Path, link: &str) -> Option<PathBuf> {
     let mut resolved = file.parent()?.to_owned();
     for part in Path::new(link).components() {
         match part {
@@ -83,7 +83,7 @@ fn prose(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Returns the target of each link, `[text](target)` or `[text]: target`, with its line number.
-fn links(text: &str) -> Vec<(usize, &str)> {
+pub(crate) fn links(text: &str) -> Vec<(usize, &str)> {
     let mut links = Vec::new();
     for (number, line) in prose(text) {
         if let Some((_, target)) = line

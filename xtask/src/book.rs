@@ -1,0 +1,219 @@
+//! `cargo xtask book`: builds the course with mdbook.
+//!
+//! The pages link to the documentation and to source files, but mdbook renders only the pages in `SUMMARY.md`. So this command adds each
+//! Markdown file that can be reached by links, and writes a plain HTML page for each other file and directory. All paths stay as in the repository.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use crate::links::{links, resolve};
+use crate::run::{Error, doing, read, report, root, run};
+use crate::tidy;
+
+const SUMMARY: &str = "talent-plan/SUMMARY.md";
+const BOOK: &str = "target/book";
+
+/// Builds the book, and checks the links in its HTML.
+pub(crate) fn build() -> Result<(), Error> {
+    let book = root().join(BOOK);
+    if book.exists() {
+        fs::remove_dir_all(&book).map_err(doing(format!("remove {BOOK}")))?;
+    }
+    let (summary, pages) = contents()?;
+    write("book.toml", read(Path::new("talent-plan/book.toml"))?)?;
+    write("src/SUMMARY.md", summary)?;
+    for page in &pages {
+        write(
+            Path::new("src").join(page),
+            with_book_links(page, &read(page)?),
+        )?;
+    }
+    run("mdbook", &["build", BOOK])?;
+    write_sources(&pages)?;
+    // mdbook copies the first page to this place, where its relative links are wrong.
+    let redirect = r#"<meta http-equiv="refresh" content="0; url=talent-plan/README.html">"#;
+    write("html/index.html", redirect)?;
+    let html = |path: &Path| {
+        let bytes = fs::read(book.join("html").join(path)).ok()?;
+        Some(String::from_utf8_lossy(&bytes).into_owned())
+    };
+    let built = pages.iter().map(|page| page.with_extension("html"));
+    report(built.flat_map(|page| broken_links(&page, html)).collect())?;
+    println!("{} pages: open {BOOK}/html/index.html", pages.len());
+    Ok(())
+}
+
+/// Returns the complete table of contents, and the pages in it.
+fn contents() -> Result<(String, Vec<PathBuf>), Error> {
+    let mut summary = read(Path::new(SUMMARY))?;
+    let mut pages = Vec::new();
+    for (link, page) in targets(Path::new(SUMMARY), &summary.clone()) {
+        summary = summary.replace(&format!("]({link})"), &format!("]({})", page.display()));
+        pages.push(page);
+    }
+    let listed = pages.len();
+    let mut next = 0;
+    while let Some(page) = pages.get(next).cloned() {
+        for (_, target) in targets(&page, &read(&page)?) {
+            if has_extension(&target, &["md"]) && !pages.contains(&target) {
+                pages.push(target);
+            }
+        }
+        next += 1;
+    }
+    pages[listed..].sort();
+    summary.push_str("- [Documentation of keyproof]()\n");
+    for page in &pages[listed..] {
+        let text = read(page)?;
+        let title = text.lines().next().unwrap_or_default();
+        let title = title.trim_start_matches(['#', ' ']);
+        summary.push_str(&format!("  - [{title}]({})\n", page.display()));
+    }
+    Ok((summary, pages))
+}
+
+/// Returns each link from `page` to another file, with the path of this file in the workspace.
+fn targets<'a>(page: &Path, text: &'a str) -> Vec<(&'a str, PathBuf)> {
+    let with_target = |(_, link): (usize, &'a str)| {
+        let path = link.split('#').next()?;
+        let is_local = !path.is_empty() && !path.contains(':');
+        Some((link, resolve(page, path).filter(|_| is_local)?))
+    };
+    links(text).into_iter().filter_map(with_target).collect()
+}
+
+/// Returns `text` with its links to source files and directories changed to the pages that [`write_sources`] writes.
+fn with_book_links(page: &Path, text: &str) -> String {
+    let mut changed = text.to_owned();
+    for (link, target) in targets(page, text) {
+        if !has_extension(&target, &["md"]) {
+            let new = format!("{link}{}", suffix(&target));
+            changed = changed
+                .replace(&format!("]({link})"), &format!("]({new})"))
+                .replace(&format!("]: {link}\n"), &format!("]: {new}\n"));
+        }
+    }
+    changed
+}
+
+/// Returns the text that the book appends to the path of a source file or directory.
+fn suffix(path: &Path) -> &'static str {
+    if root().join(path).is_dir() {
+        "/index.html"
+    } else if has_extension(path, &["svg", "png"]) {
+        ""
+    } else {
+        ".html"
+    }
+}
+
+fn has_extension(path: &Path, extensions: &[&str]) -> bool {
+    let extension = path.extension().unwrap_or_default();
+    extensions.iter().any(|other| extension == *other)
+}
+
+/// Writes a page for each text file and directory of the repository, and copies the images.
+fn write_sources(pages: &[PathBuf]) -> Result<(), Error> {
+    let mut directories: BTreeMap<&Path, BTreeSet<String>> = BTreeMap::new();
+    let files = tidy::files()?;
+    for file in &files {
+        let bytes =
+            fs::read(root().join(file)).map_err(doing(format!("read {}", file.display())))?;
+        let target = format!("html/{}{}", file.display(), suffix(file));
+        match String::from_utf8(bytes.clone()) {
+            _ if pages.contains(file) => {}
+            _ if suffix(file).is_empty() => write(target, bytes)?,
+            Ok(text) => write(
+                target,
+                plain_page(file, &text.replace('&', "&amp;").replace('<', "&lt;")),
+            )?,
+            Err(_) => continue,
+        }
+        for (entry, directory) in file.ancestors().zip(file.ancestors().skip(1)) {
+            let name = entry.file_name().unwrap_or_default().to_string_lossy();
+            let link = match name.strip_suffix(".md") {
+                Some(stem) if pages.contains(file) => format!("{stem}.html"),
+                _ => format!("{name}{}", suffix(entry)),
+            };
+            let line = format!("<a href=\"{link}\">{name}</a>\n");
+            directories.entry(directory).or_default().insert(line);
+        }
+    }
+    for (directory, lines) in directories {
+        let page = plain_page(directory, &String::from_iter(lines));
+        write(Path::new("html").join(directory).join("index.html"), page)?;
+    }
+    Ok(())
+}
+
+fn plain_page(path: &Path, body: &str) -> String {
+    let path = path.display();
+    format!(
+        "<!DOCTYPE html><meta charset=\"utf-8\"><title>{path}</title><h3>{path}</h3><pre>\n{body}</pre>\n"
+    )
+}
+
+/// Writes a file below [`BOOK`].
+fn write(path: impl AsRef<Path>, content: impl AsRef<[u8]>) -> Result<(), Error> {
+    let path = root().join(BOOK).join(path);
+    fs::create_dir_all(path.parent().unwrap_or(root()))
+        .and_then(|()| fs::write(&path, content))
+        .map_err(doing(format!("write {}", path.display())))
+}
+
+/// Returns a message for each link or image in `page` whose file or anchor is missing. `html` returns the content of a file of the built book.
+fn broken_links(page: &Path, html: impl Fn(&Path) -> Option<String>) -> Vec<String> {
+    let Some(text) = html(page) else {
+        return vec![format!("{}: mdbook did not build it", page.display())];
+    };
+    let tags = text.split('<').filter_map(|tag| {
+        let tag = tag.split_once('>')?.0;
+        let (_, value) = tag.split_once(" href=\"").or(tag.split_once(" src=\""))?;
+        Some(value.split_once('"')?.0)
+    });
+    let works = |link: &str| {
+        let (path, anchor) = link.split_once('#').unwrap_or((link, ""));
+        let target = match path {
+            "" => Some(text.clone()),
+            _ => resolve(page, path).and_then(|target| html(&target)),
+        };
+        target
+            .is_some_and(|target| anchor.is_empty() || target.contains(&format!("id=\"{anchor}\"")))
+    };
+    tags.filter(|link| !link.contains(':') && !works(link))
+        .map(|link| format!("{}: {link}: broken in the book", page.display()))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_to_sources_lead_to_their_pages() {
+        let text =
+            "[a](../Cargo.toml) [b](../xtask) [c](other.md#x) ![d](p.svg) [e](https://example.org)";
+        assert_eq!(
+            with_book_links(Path::new("docs/page.md"), text),
+            "[a](../Cargo.toml.html) [b](../xtask/index.html) [c](other.md#x) ![d](p.svg) [e](https://example.org)"
+        );
+    }
+
+    #[test]
+    fn missing_files_and_anchors_are_reported() {
+        let page = r##"<h1 id="top"><a href="#top"><a href="../b.html#x"><a href="../b.html#y"><img src="c.svg">"##;
+        let findings = broken_links(Path::new("docs/a.html"), |path| match path.to_str()? {
+            "docs/a.html" => Some(page.to_owned()),
+            "b.html" => Some(r#"<h2 id="x">"#.to_owned()),
+            _ => None,
+        });
+        assert_eq!(
+            findings,
+            [
+                "docs/a.html: ../b.html#y: broken in the book",
+                "docs/a.html: c.svg: broken in the book"
+            ]
+        );
+    }
+}
