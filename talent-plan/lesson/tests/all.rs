@@ -102,6 +102,14 @@ fn solution(
             bug.old
         );
         fs::write(path, source.replace(&bug.old, &bug.new)).expect("a writable file");
+        // A bug fails early, so optimising its program would take longer than running it.
+        let settings = directory.path().join(".cargo");
+        fs::create_dir(&settings).expect("a new directory");
+        fs::write(
+            settings.join("config.toml"),
+            "profile.release.opt-level = 0",
+        )
+        .expect("a new file");
     }
     // With -S, Python starts faster, and finds only its standard library.
     let settings = directory.path().join("lesson.toml");
