@@ -130,3 +130,24 @@ fn copy_reads_a_sled_directory_without_changing_it() {
     let advice = format!("delete {}", old.join("FLUSHES").display());
     assert!(stderr(&copy_to(&last)).contains(&advice));
 }
+
+#[test]
+fn refused_copy_creates_no_directory() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let progress = br#"{"from":"elsewhere","at":null,"last":[0,[]]}"#;
+    for (key, reason) in [("k", "--at needs"), ("keyproof:copy", "unfinished copy")] {
+        let mut batch = Batch::new();
+        keyspace::set(&mut batch, key.as_bytes(), progress, None);
+        let source =
+            LogEngine::open(dir.path().join("source").as_path(), Options::small()).unwrap();
+        source.write(&batch).unwrap();
+        source.close().unwrap();
+        let refused = copy(&path("source"), &path("new/target"))
+            .arg("--at=1")
+            .output()
+            .unwrap();
+        assert!(stderr(&refused).contains(reason), "{}", stderr(&refused));
+        assert!(!dir.path().join("new").exists());
+    }
+}

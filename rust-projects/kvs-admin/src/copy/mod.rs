@@ -131,6 +131,18 @@ fn name(pair: &Pair) -> String {
     )
 }
 
+fn read_progress(place: &mut Opened) -> Result<Option<Progress>, Failure> {
+    let get = vec!["GET".into(), PROGRESS_KEY.into()];
+    Ok(match place.execute(&[get])?.pop() {
+        Some(Reply::Bulk(text)) => serde_json::from_slice(&text).ok(),
+        _ => None,
+    })
+}
+
+fn unfinished_source() -> Failure {
+    Failure::Copy("the source contains an unfinished copy: finish that one first".into())
+}
+
 pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     let password = options
         .password_file
@@ -139,13 +151,18 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         .transpose()?;
     let (from, to) = (options.from.identity(), &options.to);
     let mut source = Opened::source(&options.from, password.as_ref())?;
-    let mut target = Opened::target(to, password.as_ref())?;
-    let progress = match target
-        .execute(&[vec!["GET".into(), PROGRESS_KEY.into()]])?
-        .pop()
-    {
-        Some(Reply::Bulk(text)) => serde_json::from_slice::<Progress>(&text).ok(),
-        _ => None,
+    if read_progress(&mut source)?.is_some() {
+        return Err(unfinished_source());
+    }
+    // A new directory is created only after all checks.
+    let open_target = || Opened::target(to, password.as_ref());
+    let mut target = to.exists().then(open_target).transpose()?;
+    let (progress, has_keys) = match &mut target {
+        Some(target) => (
+            read_progress(target)?,
+            target.pairs(None).next().transpose()?.is_some(),
+        ),
+        None => (None, false),
     };
     let at = match &progress {
         Some(earlier)
@@ -160,7 +177,7 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
                 earlier.from
             )));
         }
-        None if target.pairs(None).next().transpose()?.is_some() => {
+        None if has_keys => {
             return Err(Failure::Copy(format!(
                 "{to} already contains keys: choose an empty target"
             )));
@@ -172,6 +189,7 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         was_resumed: progress.is_some(),
         ..Report::default()
     };
+    let mut target = target.map_or_else(open_target, Ok)?;
     let after = progress.and_then(
         |Progress {
              last: (number, key),
@@ -202,9 +220,7 @@ fn transfer(
     let (mut requests, mut bytes, mut database) = (Vec::new(), 0, Database::default());
     while let Some(pair) = pairs.next().transpose()? {
         if is_progress(&pair) {
-            return Err(Failure::Copy(
-                "the source contains an unfinished copy: finish that one first".into(),
-            ));
+            return Err(unfinished_source());
         }
         bytes += pair.key.len() + pair.value.len();
         if std::mem::replace(&mut database, pair.database) != database {

@@ -65,6 +65,11 @@ impl fmt::Display for Place {
 }
 
 impl Place {
+    /// Returns false for a directory that does not exist.
+    pub(super) fn exists(&self) -> bool {
+        !matches!(self, Self::Store(Location::Directory(dir)) if !dir.exists())
+    }
+
     /// Returns a name that does not depend on the current directory.
     pub(super) fn identity(&self) -> String {
         match self {
@@ -193,7 +198,7 @@ impl Opened {
         let (engine, local): (&dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
             Self::Directory(engine, local) => (engine, &*local),
-            Self::Sled(_) => unreachable!("a target never has the engine sled"),
+            Self::Sled(directory) => (directory.open_new_copy()?, &LocalState::default()),
             Self::Cluster(engine, local, _) => (engine, &*local),
         };
         let (mut overlay, mut batch, mut database) =
@@ -235,7 +240,9 @@ impl Opened {
             database = command.database_after(&context);
             overlay.apply(&batch.ops()[before..]);
         }
-        engine.write(&batch)?;
+        if !batch.is_empty() {
+            engine.write(&batch)?;
+        }
         Ok(replies)
     }
 }
