@@ -144,10 +144,17 @@ fn failure(field: usize, status: &Status) -> Bytes {
         return other_error.into();
     }
     let is_busy = status.code() == Code::ResourceExhausted;
+    let is_temporary = is_busy
+        || matches!(
+            status.code(),
+            Code::Unavailable | Code::Unknown | Code::Cancelled
+        );
     let reply = kvrpcpb::GcResponse {
         region_error: Some(errorpb::Error {
             message: status.message().to_owned(),
             server_is_busy: is_busy.then(errorpb::ServerIsBusy::default),
+            // The Go client passes this kind of region error to the application with its message. After a message alone, it would retry.
+            raft_entry_too_large: (!is_temporary).then(errorpb::RaftEntryTooLarge::default),
             ..errorpb::Error::default()
         }),
         error: None,
@@ -189,4 +196,30 @@ fn collect(
             .flatten();
     }
     Ok(response)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::tikv::store::Failure;
+
+    #[test]
+    fn only_permanent_failures_tell_the_client_not_to_retry() {
+        for (status, is_permanent) in [
+            (Failure::ReplyTooLong.into(), true),
+            (Failure::Broken("a value is missing".into()).into(), true),
+            (request_memory::unimplemented("request 5"), true),
+            (Status::resource_exhausted("no memory"), false),
+            (Status::cancelled("closed"), false),
+        ] {
+            let reply = kvrpcpb::RawScanResponse::decode(failure(19, &status)).unwrap();
+            let error = reply.region_error.unwrap();
+            assert_eq!(
+                error.raft_entry_too_large.is_some(),
+                is_permanent,
+                "{status}"
+            );
+            assert_eq!(error.message, status.message());
+        }
+    }
 }
