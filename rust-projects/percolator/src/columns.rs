@@ -146,11 +146,8 @@ impl<'a> MvccReader<'a> {
     /// # Errors
     /// [`Error::Storage`], [`Error::Corrupt`].
     pub fn fate(&self, key: &[u8], start_ts: Timestamp) -> Result<Option<Fate>> {
-        for record in self.records(key, Timestamp::MAX) {
+        for record in self.records_between(key, Timestamp::MAX, start_ts) {
             let (commit_ts, write) = record?;
-            if commit_ts < start_ts {
-                break;
-            }
             if commit_ts == start_ts && write.rolls_back() {
                 return Ok(Some(Fate::RolledBack));
             }

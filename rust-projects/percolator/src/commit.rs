@@ -92,6 +92,10 @@ impl Request for Commit {
         Ok(draft.finish(committed_at))
     }
 
+    fn highest_ts(&self) -> Timestamp {
+        self.commit_ts
+    }
+
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }

@@ -88,6 +88,12 @@ impl Request for Acquire {
         Some(self.start_ts)
     }
 
+    fn highest_ts(&self) -> Timestamp {
+        self.start_ts
+            .max(self.for_update_ts)
+            .max(self.min_commit_ts)
+    }
+
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }

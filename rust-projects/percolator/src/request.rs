@@ -38,6 +38,12 @@ pub trait Request: Clone + Send + Sync + 'static {
         None
     }
 
+    /// Returns the highest timestamp of a request that changes data. The server must refuse the request if this timestamp is more than one above
+    /// the newest that the oracle has issued, because a lock or a record in the future blocks its key until that time.
+    fn highest_ts(&self) -> Timestamp {
+        Timestamp::ZERO
+    }
+
     /// Returns the keys that must stay latched from the first read until the changes are applied. Empty for a request that only reads.
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         BTreeSet::new()

@@ -60,6 +60,10 @@ impl Request for Resolve {
         Ok(draft.finish(()))
     }
 
+    fn highest_ts(&self) -> Timestamp {
+        self.commit_ts.unwrap_or_default().max(self.start_ts)
+    }
+
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }

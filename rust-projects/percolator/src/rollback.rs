@@ -58,6 +58,10 @@ impl Request for Rollback {
         Ok(draft.finish(()))
     }
 
+    fn highest_ts(&self) -> Timestamp {
+        self.start_ts
+    }
+
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
     }

@@ -45,6 +45,12 @@ pub enum Secondaries {
 }
 
 impl Secondaries {
+    /// Returns true if a key was prewritten in two phases. The client has then changed its commit protocol, and only the primary key decides.
+    #[must_use]
+    pub fn needs_two_phases(&self) -> bool {
+        matches!(self, Self::Locked(locks) if locks.iter().any(|lock| lock.secondaries.is_none()))
+    }
+
     /// Returns the commit timestamp of the transaction, or `None` if it was rolled back. If all keys are still locked, the result is their
     /// highest `min_commit_ts`, but at least `others`, which is the minimum for the transaction's remaining keys.
     #[must_use]
@@ -101,6 +107,10 @@ impl Request for CheckSecondaries {
             }
         }
         Ok(draft.finish(Secondaries::Locked(locks)))
+    }
+
+    fn highest_ts(&self) -> Timestamp {
+        self.start_ts
     }
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {

@@ -120,6 +120,14 @@ impl Request for CheckStatus {
         Ok(draft.finish(status))
     }
 
+    fn highest_ts(&self) -> Timestamp {
+        // The maximum stands for a read of the latest version, or for a forced rollback.
+        let of_caller = [self.caller_start_ts, self.now].into_iter();
+        of_caller
+            .filter(|&ts| ts != Timestamp::MAX)
+            .fold(self.start_ts, Timestamp::max)
+    }
+
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         BTreeSet::from([self.primary.clone()])
     }

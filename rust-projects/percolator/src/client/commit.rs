@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use storage::KeyRange;
 
+use super::locks::Conclusion;
 use super::{AskError, Client, ClientError, CommitBy, Store, Transaction};
 use crate::{
     Commit, Error, Intent, Mode, Mutation, Prewrite, Prewritten, Refusal, Rollback, Timestamp,
@@ -186,9 +187,9 @@ impl<S: Store> Client<S> {
     /// reply, because a delayed copy of the prewrite can still commit the transaction.
     fn conclude_own(&self, keys: &[Bytes], start_ts: Timestamp, error: ClientError) -> Outcome {
         match self.conclude(keys, start_ts) {
-            Ok(Some(commit_ts)) => Outcome::Committed(commit_ts),
-            Ok(None) => Outcome::Aborted(error),
-            Err(_) => Outcome::Undetermined,
+            Ok(Conclusion::Committed(commit_ts)) => Outcome::Committed(commit_ts),
+            Ok(Conclusion::RolledBack) => Outcome::Aborted(error),
+            Ok(Conclusion::TwoPhases) | Err(_) => Outcome::Undetermined,
         }
     }
 

@@ -18,6 +18,15 @@ enum Settled {
     Wait,
 }
 
+/// The outcome of an asynchronous commit, according to its keys.
+pub(super) enum Conclusion {
+    /// All keys are locked or committed.
+    Committed(Timestamp),
+    RolledBack,
+    /// The transaction has changed to two phases, so only its primary key decides.
+    TwoPhases,
+}
+
 impl<S: Store> Client<S> {
     /// Resolves `locks`, and backs off if one of them still blocks the caller. Returns the transactions whose locks the caller may ignore.
     /// Readers pass their own `start_ts`. Writers can't ignore locks, and pass [`Timestamp::ZERO`].
@@ -55,7 +64,7 @@ impl<S: Store> Client<S> {
             about_pessimistic_lock: lock.kind == LockKind::Pessimistic,
             force_two_phases: false,
         };
-        let commit_ts = match self.send_with_retries(&question) {
+        let commit_ts = match self.status(question) {
             Ok(TxnStatus::Committed(commit_ts)) => Some(commit_ts),
             Ok(TxnStatus::RolledBack(_)) => None,
             Ok(TxnStatus::Alive { pushed: true, .. }) if start_ts > Timestamp::ZERO => {
@@ -69,21 +78,6 @@ impl<S: Store> Client<S> {
                     for_update_ts: lock.for_update_ts,
                 })?;
                 return Ok(Settled::Gone);
-            }
-            // An asynchronous commit is complete once all keys are prewritten. Check the secondaries: if one of them is not prewritten, the check
-            // rolls the transaction back.
-            Ok(TxnStatus::Alive { lock: primary, .. })
-                if primary.secondaries.is_some() && primary.is_expired(now) =>
-            {
-                let secondaries = primary.secondaries.clone().unwrap_or_default();
-                let commit_ts = self.conclude(&secondaries, primary.start_ts)?;
-                let commit_ts = commit_ts.map(|commit_ts| commit_ts.max(primary.min_commit_ts));
-                self.send_with_retries(&Resolve {
-                    keys: vec![primary.key],
-                    start_ts: lock.start_ts,
-                    commit_ts,
-                })?;
-                commit_ts
             }
             Ok(TxnStatus::Alive { .. })
             | Err(ClientError::Store(Error::Refused(Refusal::TxnNotFound { .. }))) => {
@@ -99,22 +93,54 @@ impl<S: Store> Client<S> {
         Ok(Settled::Gone)
     }
 
-    /// Decides the outcome of an asynchronous commit from the state of `keys`. Returns the commit timestamp if all keys are locked or
-    /// committed. Returns `None` if the transaction was rolled back.
+    /// Returns the state of a transaction. Decides an expired asynchronous commit first.
+    fn status(&self, mut question: CheckStatus) -> Result<TxnStatus, ClientError> {
+        let primary = match self.send_with_retries(&question)? {
+            TxnStatus::Alive { lock, .. }
+                if lock.secondaries.is_some() && lock.is_expired(question.now) =>
+            {
+                lock
+            }
+            status => return Ok(status),
+        };
+        let secondaries = primary.secondaries.unwrap_or_default();
+        let resolve = |commit_ts| {
+            self.send_with_retries(&Resolve {
+                keys: vec![primary.key.clone()],
+                start_ts: primary.start_ts,
+                commit_ts,
+            })
+        };
+        match self.conclude(&secondaries, primary.start_ts)? {
+            Conclusion::Committed(commit_ts) => {
+                resolve(Some(commit_ts.max(primary.min_commit_ts)))?
+            }
+            Conclusion::RolledBack => resolve(None)?,
+            Conclusion::TwoPhases => question.force_two_phases = true,
+        }
+        // Ask again, because a client that has changed to two phases may have committed the primary at another timestamp in the meantime.
+        self.send_with_retries(&question)
+    }
+
+    /// Decides the outcome of an asynchronous commit from the state of `keys`. If one of them is not prewritten, the check rolls the transaction
+    /// back.
     pub(super) fn conclude(
         &self,
         keys: &[Bytes],
         start_ts: Timestamp,
-    ) -> Result<Option<Timestamp>, ClientError> {
+    ) -> Result<Conclusion, ClientError> {
         let mut highest = start_ts.next();
         for keys in keys.chunks(self.config.keys_per_request.max(1)) {
             let keys = keys.to_vec();
             let said = self.send_with_retries(&CheckSecondaries { keys, start_ts })?;
+            if said.needs_two_phases() {
+                return Ok(Conclusion::TwoPhases);
+            }
             let Some(commit_ts) = said.commit_ts(highest) else {
-                return Ok(None);
+                return Ok(Conclusion::RolledBack);
             };
             highest = commit_ts;
         }
-        Ok(Some(highest))
+        Ok(Conclusion::Committed(highest))
     }
 }

@@ -1,7 +1,10 @@
 //! The store within one process: its data after a restart, and its refusals.
 
 use percolator::client::{AskError, ClientError, Config, Outcome, Store};
-use percolator::{Client, Error, Local, OracleError};
+use percolator::{
+    CheckSecondaries, Client, Commit, Error, Fate, Intent, Local, Mode, Mutation, MvccReader,
+    OracleError, Prewrite, Request, Timestamp,
+};
 use storage::{Batch, Direction, Engine, KeyRange, Limits, MemoryEngine};
 
 use crate::support::world::VirtualClock;
@@ -88,4 +91,58 @@ fn a_snapshot_shows_the_commits_up_to_its_timestamp() {
         let all = snapshot.scan(&KeyRange::all(), Direction::Forward, 9);
         assert_eq!(all.unwrap(), [("k".into(), value.into())]);
     }
+}
+
+/// A store in which a slow client commits its primary key just before another client checks the secondaries.
+struct CommitsLate<S>(S, Commit);
+
+impl<S: Store> Store for CommitsLate<S> {
+    fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
+        if R::NAME == CheckSecondaries::NAME {
+            self.0.ask(&self.1)?;
+        }
+        self.0.ask(request)
+    }
+
+    fn timestamp(&self) -> Result<Timestamp, AskError> {
+        self.0.timestamp()
+    }
+
+    fn pause(&self, ms: u64) {
+        self.0.pause(ms);
+    }
+}
+
+#[test]
+fn resolver_uses_the_commit_timestamp_of_the_primary() {
+    let store = open(MemoryEngine::new(), 1000);
+    let start_ts = store.timestamp().unwrap();
+    let prewrite = Prewrite {
+        mutations: ["a", "b"]
+            .map(|key| Mutation::new(key, Intent::Put("v".into())))
+            .into(),
+        primary: "a".into(),
+        start_ts,
+        ttl_ms: 1,
+        txn_size: 2,
+        min_commit_ts: Timestamp::ZERO,
+        for_update_ts: Timestamp::ZERO,
+        mode: Mode::Async {
+            secondaries: vec!["b".into()],
+            max_read_ts: Timestamp::ZERO,
+        },
+    };
+    store.ask(&prewrite).unwrap();
+    store.pause(10);
+    let commit_ts = store.timestamp().unwrap();
+    let commit = Commit {
+        keys: vec!["a".into()],
+        start_ts,
+        commit_ts,
+        held: KeyRange::all(),
+    };
+    let reader = Client::new(CommitsLate(&store, commit), Config::default());
+    assert_eq!(reader.begin().unwrap().get(b"b").unwrap().unwrap(), "v");
+    let fate = MvccReader::new(store.engine()).fate(b"b", start_ts);
+    assert_eq!(fate.unwrap(), Some(Fate::Committed(commit_ts)));
 }

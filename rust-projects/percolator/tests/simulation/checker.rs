@@ -7,8 +7,10 @@ use std::collections::{BTreeMap, HashMap};
 
 use bytes::Bytes;
 use history::snapshot::{self, Fate, Transaction};
-use percolator::{Column, Timestamp, Write, WriteKind, decode_key, default_key};
-use storage::{Direction, KeyRange, Reader};
+use percolator::{
+    Column, Lock, MvccReader, Oracle, Timestamp, Write, WriteKind, decode_key, default_key,
+};
+use storage::{Batch, Direction, KeyRange, Op, Reader};
 
 use crate::workload::{ACCOUNTS, BALANCE, LISTS, Seen, Told, appended, list, total};
 
@@ -61,6 +63,47 @@ impl Committed {
             .find(|(_, (writer, _))| *writer == start_ts)
             .map(|(commit_ts, (_, value))| (*commit_ts, value))
     }
+}
+
+/// Returns true if `ts` is more than one above the newest timestamp of the oracle.
+pub(crate) fn is_in_future(oracle: &Oracle, ts: Timestamp) -> bool {
+    ts.previous()
+        .is_some_and(|before| !oracle.has_given(before))
+}
+
+/// Checks the locks and records that `changes` have just written to `reader`: none is in the future, and each record has its value.
+pub(crate) fn check_records(
+    changes: &Batch,
+    reader: &dyn Reader,
+    oracle: &Oracle,
+) -> Result<(), String> {
+    for op in changes.ops() {
+        let Op::Put { key, value } = op else { continue };
+        let (key, highest) = if let Ok((key, commit_ts)) = decode_key(Column::Write, key) {
+            let write = Write::decode(&key, commit_ts, value).unwrap();
+            if write.kind == WriteKind::Put {
+                let value = MvccReader::new(reader).value_of(&key, &write);
+                value.map_err(|error| error.to_string())?;
+            }
+            (key, commit_ts)
+        } else if let Ok((key, _)) = decode_key(Column::Lock, key) {
+            let lock = Lock::decode(&key, value).unwrap();
+            (
+                key,
+                lock.start_ts
+                    .max(lock.for_update_ts)
+                    .max(lock.min_commit_ts),
+            )
+        } else {
+            continue;
+        };
+        if is_in_future(oracle, highest) {
+            return Err(format!(
+                "{key:?} is blocked until {highest}, which is in the future"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Checks the history of the clients against the committed versions, and returns the first violation.

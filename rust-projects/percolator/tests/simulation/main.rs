@@ -1,11 +1,12 @@
 //! Simulation of clients that crash between any two steps, over a network that loses, delays and repeats messages, while leaders and oracles change.
-//! Checks that clients observe snapshot isolation and that no locks remain.
+//! Some clients change their commit protocol, delete ranges or invent timestamps. Checks that clients observe snapshot isolation and that no locks remain.
 //!
 //! `KEYPROOF_TXN_SEEDS=10000 cargo test -p percolator --test simulation` runs more seeds; `KEYPROOF_TXN_SEED=7` runs one.
 
 #![allow(clippy::unwrap_used)] // clippy exempts test functions only, not their helpers
 
 mod checker;
+mod unusual;
 mod workload;
 mod world;
 
@@ -16,7 +17,7 @@ use checker::Committed;
 use world::{Counters, Faults, World};
 
 const CLIENTS: usize = 4;
-const TRANSACTIONS: u32 = 12;
+const TRANSACTIONS: u32 = 15;
 
 const FAULTS: Faults = Faults {
     crash: 8,
@@ -28,6 +29,10 @@ const FAULTS: Faults = Faults {
     leader_change: 10,
     oracle_failover: 3,
     long_wait: 50,
+    mode_change: 300,
+    range_deletion: 80,
+    invented_timestamp: 80,
+    deletes_without_waiting: false,
 };
 
 /// Runs the simulation with one seed. Returns the number of events of each kind, or the violation.
@@ -52,6 +57,9 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
         let histories = clients.into_iter().map(|client| client.join().unwrap());
         histories.flatten().collect::<Vec<_>>()
     });
+    if let Some(damage) = world.state().damage.take() {
+        return Err(damage);
+    }
     world.begin_anew(Faults::default());
     let left = locks(&world);
     alone(&world, workload::sweep);
@@ -126,12 +134,26 @@ fn clients_observe_snapshot_isolation_despite_all_faults() {
         "decisions thrown away",
         "clients that stood still",
         "runs that left locks",
+        "committed after a change of mode",
+        "ranges deleted",
+        "invented timestamps refused",
     ] {
         assert!(
             !all || counters.0.contains_key(what),
             "never happened: {what}"
         );
     }
+}
+
+#[test]
+fn range_deletion_that_does_not_wait_loses_a_value() {
+    let faults = Faults {
+        range_deletion: 1000,
+        deletes_without_waiting: true,
+        ..Faults::default()
+    };
+    let violation = (0..60).find_map(|seed| run(seed, faults).err()).unwrap();
+    assert!(violation.contains("is missing"), "{violation}");
 }
 
 #[test]

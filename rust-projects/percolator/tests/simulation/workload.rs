@@ -7,6 +7,7 @@ use percolator::client::{CommitBy, Config, Outcome, Transaction};
 use percolator::{Client, Timestamp};
 use storage::{Direction, KeyRange};
 
+use crate::unusual;
 use crate::world::{Link, World};
 
 pub(crate) const ACCOUNTS: u64 = 5;
@@ -16,7 +17,7 @@ pub(crate) const BALANCE: u64 = 10;
 /// Number of lists.
 pub(crate) const LISTS: u64 = 3;
 
-const CONFIG: Config = Config {
+pub(crate) const CONFIG: Config = Config {
     lock_ttl_ms: 150,
     retries: 4,
     first_pause_ms: 20,
@@ -94,6 +95,14 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
         let Ok(transaction) = connection.begin() else {
             continue;
         };
+        let faults = world.state().faults;
+        if world.state().chance(faults.range_deletion) {
+            unusual::write_deleted_table(&link, transaction);
+            continue;
+        } else if world.state().chance(faults.invented_timestamp) {
+            let _ = unusual::invent_timestamp(&link, transaction.start_ts());
+            continue;
+        }
         let mut one = Seen {
             from,
             to: u64::MAX,
@@ -107,7 +116,7 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
             0 => append,
             _ => transfer,
         };
-        let outcome = body(world, transaction, &mut one);
+        let outcome = body(&link, transaction, &mut one);
         one.to = world.state().moment;
         let (told, what) = match outcome {
             _ if link.has_crashed() => (
@@ -127,12 +136,12 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
 
 /// Appends the transaction's start timestamp to one or two lists, and may read another list. The order within a list is the order of the writes.
 fn append(
-    world: &World,
+    link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
     seen: &mut Seen,
 ) -> Option<Outcome> {
     let (first, others, is_pessimistic) = {
-        let random = &mut world.state().random;
+        let random = &mut link.world.state().random;
         let others = random.below(3);
         (random.below(LISTS), others, random.below(2) == 0)
     };
@@ -164,17 +173,17 @@ fn append(
             seen.writes.insert(key, Some(value));
         }
     }
-    world.state().counters.count("appends to lists");
-    Some(transaction.commit())
+    link.world.state().counters.count("appends to lists");
+    Some(commit(link, transaction, seen))
 }
 
 fn transfer(
-    world: &World,
+    link: &Link<'_>,
     mut transaction: Transaction<'_, &Link<'_>>,
     seen: &mut Seen,
 ) -> Option<Outcome> {
     let (kind, from, to, amount) = {
-        let random = &mut world.state().random;
+        let random = &mut link.world.state().random;
         let from = random.below(ACCOUNTS);
         let to = (from + 1 + random.below(ACCOUNTS - 1)) % ACCOUNTS;
         (random.below(4), from, to, 1 + random.below(BALANCE))
@@ -210,7 +219,10 @@ fn transfer(
         }
     }
     if is_pessimistic {
-        world.state().counters.count("locked before they commit");
+        link.world
+            .state()
+            .counters
+            .count("locked before they commit");
     }
     let balances = if is_pessimistic {
         &seen.locked
@@ -232,7 +244,15 @@ fn transfer(
         let value = (balance > 0).then(|| format!("{balance}:{writer}").into());
         seen.writes.insert(key.clone(), value);
     }
-    Some(transaction.commit())
+    Some(commit(link, transaction, seen))
+}
+
+fn commit(link: &Link<'_>, transaction: Transaction<'_, &Link<'_>>, seen: &Seen) -> Outcome {
+    let mode_change = link.world.state().faults.mode_change;
+    match seen.locked.is_empty() && link.world.state().chance(mode_change) {
+        true => unusual::commit_with_mode_change(link, seen).unwrap_or(Outcome::Undetermined),
+        false => transaction.commit(),
+    }
 }
 
 fn accounts() -> KeyRange {
@@ -256,7 +276,8 @@ pub(crate) fn sweep(world: &World) {
     let link = Link::new(world, 0);
     let connection = Client::new(&link, CONFIG);
     let mut transaction = connection.begin().unwrap();
-    for key in (0..ACCOUNTS).map(account).chain((0..LISTS).map(list)) {
+    let keys = (0..ACCOUNTS).map(account).chain((0..LISTS).map(list));
+    for key in keys.chain(unusual::TABLE.map(Bytes::from)) {
         transaction.lock(key).unwrap();
     }
     transaction.rollback().unwrap();

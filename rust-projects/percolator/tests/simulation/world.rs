@@ -15,7 +15,12 @@ use percolator::{
     Timestamp, WINDOW_MS,
 };
 use storage::file::fault::SplitMix64;
-use storage::{Batch, Engine, MemoryEngine};
+use storage::{Batch, Engine, KeyRange, MemoryEngine};
+
+use crate::checker::{check_records, is_in_future};
+
+/// Maximum delay of a message that must overlap with the next steps of its sender, in milliseconds.
+const LATE_MS: u64 = 60;
 
 /// Probabilities of faults, in events per thousand. The default is a run without faults.
 #[derive(Clone, Copy, Debug, Default)]
@@ -29,6 +34,11 @@ pub(crate) struct Faults {
     pub(crate) leader_change: u64,
     pub(crate) oracle_failover: u64,
     pub(crate) long_wait: u64,
+    pub(crate) mode_change: u64,
+    pub(crate) range_deletion: u64,
+    pub(crate) invented_timestamp: u64,
+    /// A bug of the store: it deletes a range although other changes are computed and not applied yet.
+    pub(crate) deletes_without_waiting: bool,
 }
 
 /// Number of events, by name of the event.
@@ -60,6 +70,8 @@ enum Stage {
     Granted,
     /// The changes of the message, and the leader's term in which they were computed. The message holds its latches until the changes are applied.
     Decided(Batch, u64),
+    /// The changes of a message that deletes a range. It has no latches, and waits until no other message is [`Stage::Decided`].
+    Deletion(Batch),
 }
 
 struct Message {
@@ -103,10 +115,12 @@ pub(crate) struct State {
     clients: Vec<Waits>,
     turn: Turn,
     pub(crate) random: SplitMix64,
-    faults: Faults,
+    pub(crate) faults: Faults,
     pub(crate) counters: Counters,
     /// Number of turns so far; orders the observations of the clients.
     pub(crate) moment: u64,
+    /// The first lock or commit record that the store has written against its rules.
+    pub(crate) damage: Option<String>,
 }
 
 /// State shared between the clients and the scheduler.
@@ -136,6 +150,7 @@ impl World {
             faults,
             counters: Counters::default(),
             moment: 0,
+            damage: None,
         };
         Self {
             state: Mutex::new(state),
@@ -224,7 +239,7 @@ impl World {
 
 impl State {
     /// Returns true with a probability of `per_mille` in a thousand.
-    fn chance(&mut self, per_mille: u64) -> bool {
+    pub(crate) fn chance(&mut self, per_mille: u64) -> bool {
         per_mille > 0 && self.random.below(1000) < per_mille
     }
 
@@ -243,9 +258,13 @@ impl State {
     }
 
     fn movable(&self) -> Vec<u64> {
+        let is_decided = |message: &Message| matches!(message.stage, Stage::Decided(..));
+        let must_wait =
+            !self.faults.deletes_without_waiting && self.messages.values().any(is_decided);
         let messages = self.messages.iter();
         let movable = messages.filter(|(_, message)| match message.stage {
             Stage::Queued => false,
+            Stage::Deletion(_) if must_wait => false,
             _ => message.arrives_ms <= self.now_ms,
         });
         movable.map(|(&id, _)| id).collect()
@@ -299,6 +318,11 @@ impl State {
                 }
             }
             Stage::Queued => {}
+            Stage::Deletion(changes) => {
+                self.engine.write(&changes).unwrap();
+                self.counters.count("ranges deleted");
+                self.finish(id);
+            }
             Stage::Granted => match (message.decide)(id, &self.engine, &mut self.in_flight) {
                 Some(changes) => message.stage = Stage::Decided(changes, self.term),
                 None => self.finish(id),
@@ -306,6 +330,8 @@ impl State {
             Stage::Decided(changes, term) => {
                 if term == self.term {
                     self.engine.write(&changes).unwrap();
+                    let found = check_records(&changes, &self.engine, &self.oracle);
+                    self.damage = self.damage.take().or(found.err());
                 } else {
                     // An earlier leader computed these changes, so do not apply them (bug class P9 in `docs/security.md`).
                     self.thrown_away.insert(id);
@@ -342,6 +368,19 @@ impl State {
         };
         self.messages.insert(id, message);
         id
+    }
+
+    /// Lets a message arrive up to [`LATE_MS`] later.
+    fn delay(&mut self, id: u64) -> &mut Message {
+        let message = self.messages.get_mut(&id).unwrap();
+        message.arrives_ms += self.random.below(LATE_MS);
+        message
+    }
+
+    /// Sends a message that deletes a range.
+    pub(crate) fn send_deletion(&mut self, range: &KeyRange) {
+        let id = self.send(BTreeSet::new(), Arc::new(|_, _, _| None));
+        self.delay(id).stage = Stage::Deletion(percolator::destroy(range));
     }
 
     /// Advances the time so far that all locks have expired, even if the oracle's clock is slow.
@@ -395,6 +434,20 @@ impl<'a> Link<'a> {
         self.crashed.get()
     }
 
+    /// Returns a random number below `limit`.
+    pub(crate) fn below(&self, limit: u64) -> u64 {
+        self.world.state().random.below(limit)
+    }
+
+    /// Sends a request that gets no reply, and that the client's next requests may overtake.
+    pub(crate) fn send_late<R: Request>(&self, request: &R) {
+        if !self.crashed.get() {
+            let mut state = self.world.state();
+            let id = state.send(request.keys_to_latch(), decide(request, Arc::default()));
+            state.delay(id);
+        }
+    }
+
     /// Ends the client's turn before its next step. The client may crash here.
     fn step(&self, waits: Waits) -> Result<(), AskError> {
         if self.crashed.get() {
@@ -437,25 +490,36 @@ impl<'a> Link<'a> {
     }
 }
 
+/// The place for the reply to a request.
+type Slot<T> = Arc<Mutex<Option<Result<T, AskError>>>>;
+
+fn decide<R: Request>(request: &R, slot: Slot<R::Reply>) -> Decide {
+    let request = request.clone();
+    Arc::new(move |ticket, engine, in_flight| {
+        let mut request = request.clone();
+        let announced = request.announce(ticket, in_flight).map_err(Error::from);
+        let decided = announced.and_then(|()| request.decide(MvccReader::new(engine)));
+        let (reply, changes) = match decided {
+            Ok(decided) => (Ok(decided.reply), Some(decided.changes)),
+            Err(error) => (Err(AskError::Decision(error)), None),
+        };
+        *slot.lock().unwrap() = Some(reply);
+        changes
+    })
+}
+
 impl Store for Link<'_> {
     fn ask<R: Request>(&self, request: &R) -> Result<R::Reply, AskError> {
         self.step(Waits::Turn)?;
-        let slot = Arc::new(Mutex::new(None));
-        let (request, kept) = (request.clone(), Arc::clone(&slot));
-        let keys_to_latch = request.keys_to_latch();
-        let decide =
-            move |ticket: Ticket, engine: &MemoryEngine, in_flight: &mut ConcurrencyManager| {
-                let mut request = request.clone();
-                let announced = request.announce(ticket, in_flight).map_err(Error::from);
-                let decided = announced.and_then(|()| request.decide(MvccReader::new(engine)));
-                let (reply, changes) = match decided {
-                    Ok(decided) => (Ok(decided.reply), Some(decided.changes)),
-                    Err(error) => (Err(AskError::Decision(error)), None),
-                };
-                *kept.lock().unwrap() = Some(reply);
-                changes
-            };
-        match self.send(keys_to_latch, Arc::new(decide)) {
+        if is_in_future(&self.world.state().oracle, request.highest_ts()) {
+            self.world
+                .state()
+                .counters
+                .count("invented timestamps refused");
+            return Err(AskError::Lost);
+        }
+        let slot = Arc::default();
+        match self.send(request.keys_to_latch(), decide(request, Arc::clone(&slot))) {
             Sending::Lost | Sending::Unheard => Err(AskError::Lost),
             Sending::Heard(id) => {
                 self.step(Waits::Message(id))?;
