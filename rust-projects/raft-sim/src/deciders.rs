@@ -136,7 +136,7 @@ impl TransactionClients {
         let Some(replica) = cluster.replica(node) else {
             return Ok(());
         };
-        let epoch = replica.machine().region().epoch;
+        let epoch = replica.machine().epoch();
         let value = counter(lead.engine.latest())? + 1;
         let mut batch = Batch::new();
         batch.put(KEY, value.to_string());

@@ -35,7 +35,7 @@
 //!
 //! - `machine` applies the log, and `decide` computes the effects of a request's commands.
 //! - `requests` and `reads` are the two paths above; `sessions` recognises requests that were already applied.
-//! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` is the range of keys that
+//! - `changes` are computed by callers outside of this crate, and applied only if the same leader still leads. `region` stores the epoch that
 //!   they are for.
 //! - `scripts` and `job` execute scripts and watched transactions on the leader; `watches` knows which watched keys have changed.
 //! - `clock` keeps the time by which keys expire.
@@ -84,7 +84,7 @@ pub use job::{Job, JobResult};
 pub use machine::{FORMAT, Machine, MachineError, StateEngine};
 pub use orders::{MAX_PROMOTION_LAG, MembershipError, Order};
 pub use record::{Request, RequestId, origin_of};
-pub use region::{Epoch, Region};
+pub use region::Epoch;
 pub use registry::{Member, Registry};
 pub use replica::{MAX_BOOT, OpenError, Recovered, Replica};
 pub use sessions::WINDOW;

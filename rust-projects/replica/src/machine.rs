@@ -25,7 +25,7 @@ use crate::chain::chain;
 use crate::codec::{Decoder, Malformed, configuration, put_configuration};
 use crate::decide::{self, Bounds, Decided, Moment};
 use crate::record::{Body, Record, Request, RequestId};
-use crate::region::Region;
+use crate::region::Epoch;
 use crate::registry::Registry;
 use crate::sessions::Sessions;
 use crate::snapshot::Snapshot;
@@ -160,7 +160,7 @@ pub struct Machine {
     /// Addresses and versions of all members, as stored in the engine.
     pub(crate) registry: Arc<Registry>,
     /// The range of keys that this cluster serves, as stored in the engine.
-    pub(crate) region: Arc<Region>,
+    pub(crate) epoch: Epoch,
     /// The state of attestation, as stored in the engine.
     pub(crate) attestation: Arc<Attestation>,
     pub(crate) claims: RecentClaims,
@@ -202,7 +202,7 @@ impl Machine {
             },
         };
         let registry = Registry::load(engine.latest())?;
-        let region = Region::load(engine.latest())?;
+        let epoch = Epoch::load(engine.latest())?;
         let local = LocalState::load(engine.latest())?;
         Ok(Self {
             attestation: Arc::new(Attestation::load(engine.latest())?),
@@ -210,7 +210,7 @@ impl Machine {
             engine,
             own,
             registry: Arc::new(registry),
-            region: Arc::new(region),
+            epoch,
             local: Arc::new(local),
             watches: KnownWatches::default(),
             evicted_keys: 0,
@@ -250,10 +250,10 @@ impl Machine {
         &self.registry
     }
 
-    /// Returns the range of keys that this cluster serves, at the last applied entry.
+    /// Returns the region's epoch at the last applied entry.
     #[must_use]
-    pub fn region(&self) -> &Arc<Region> {
-        &self.region
+    pub fn epoch(&self) -> Epoch {
+        self.epoch
     }
 
     /// Returns the time at the last applied entry. Keys whose expiry time is earlier do not exist any more.
@@ -464,9 +464,14 @@ impl Machine {
                 }
             }
             Body::Changes(changes) => {
-                let is_good = entry.id.term == changes.term && self.region.epoch == changes.epoch;
+                let is_good = entry.id.term == changes.term && self.epoch == changes.epoch;
                 if is_good {
-                    self.change(&changes.batch, reader, batch, effects)?;
+                    for op in changes.batch.ops() {
+                        if matches!(op, Op::DeleteRange { .. }) {
+                            effects.read_bytes += RANGE_DELETION_BYTES;
+                        }
+                        batch.push(op.clone());
+                    }
                 }
                 effects.decided.push((entry.id, is_good));
             }
@@ -486,9 +491,8 @@ impl Machine {
 
     fn reconfigure(&mut self, configuration: &Configuration, batch: &mut Batch) {
         self.own.configuration = configuration.clone();
-        let region = Arc::make_mut(&mut self.region);
-        region.epoch.configuration += 1;
-        region.put(batch);
+        self.epoch.configuration += 1;
+        self.epoch.put(batch);
         if !configuration.is_joint() {
             Arc::make_mut(&mut self.registry).retain(configuration, batch);
         }
@@ -542,29 +546,6 @@ impl Machine {
         if let Some(origin) = awaited {
             let replies = decided.replies;
             effects.requests.push(Applied { origin, replies });
-        }
-        Ok(())
-    }
-
-    fn change(
-        &mut self,
-        changes: &Batch,
-        reader: &dyn Reader,
-        batch: &mut Batch,
-        effects: &mut Effects,
-    ) -> Result<(), MachineError> {
-        let mut is_region_changed = false;
-        for op in changes.ops() {
-            if matches!(op, Op::DeleteRange { .. }) {
-                effects.read_bytes += RANGE_DELETION_BYTES;
-            }
-            is_region_changed |= matches!(op, Op::Put { key, .. } if Region::is_at(key));
-            batch.push(op.clone());
-        }
-        if is_region_changed {
-            let mut overlay = Overlay::new(reader);
-            overlay.apply(changes.ops());
-            self.region = Arc::new(Region::load(&overlay)?);
         }
         Ok(())
     }

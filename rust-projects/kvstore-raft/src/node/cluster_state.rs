@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use commands::clock::SteadyClock;
 use raft::{NodeId, Term};
-use replica::{Attestation, Region, Registry};
+use replica::{Attestation, Epoch, Registry};
 use tokio::sync::watch;
 
 use super::signer::Signer;
@@ -61,7 +61,7 @@ pub(crate) struct Leadership {
     pub(crate) version: commands::Version,
     pub(crate) term: Term,
     pub(crate) leader: Option<NodeId>,
-    pub(crate) region: Arc<Region>,
+    pub(crate) epoch: Epoch,
     pub(crate) attestation: Arc<Attestation>,
     /// `None` while the replica has no steady clock.
     pub(crate) clock: Option<TikvClock>,

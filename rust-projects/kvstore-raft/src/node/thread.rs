@@ -474,7 +474,7 @@ impl Node {
             version: self.replica.machine().version(),
             term: core.hard_state().term,
             leader: core.leader(),
-            region: Arc::clone(self.replica.machine().region()),
+            epoch: self.replica.machine().epoch(),
             attestation: Arc::clone(self.replica.machine().attestation()),
             clock: self.replica.steady_clock().map(|steady| TikvClock {
                 steady,

@@ -419,7 +419,7 @@ fn dry_run_counts_the_old_values_that_mset_reads() {
 #[test]
 fn batch_of_entries_ends_after_a_few_range_deletions() {
     let mut machine = upgraded();
-    let epoch = machine.region.epoch;
+    let epoch = machine.epoch;
     let deletion = |index: Index| {
         let mut batch = Batch::new();
         batch.delete_range(KeyRange::prefix(format!("k{index}").as_bytes()));

@@ -2,7 +2,7 @@
 //! changed.
 
 use raft::{NodeId, Refused};
-use replica::{Answer, Changes, Client, Event, Lead, Region};
+use replica::{Answer, Changes, Client, Event, Lead};
 use storage::Batch;
 
 use crate::support::Cluster;
@@ -22,7 +22,7 @@ fn changes(cluster: &Cluster, lead: &Lead, key: &'static str) -> Changes {
     batch.put(key, "v");
     Changes {
         term: lead.term,
-        epoch: cluster.servers[&cluster.leader()].machine().region().epoch,
+        epoch: cluster.servers[&cluster.leader()].machine().epoch(),
         batch,
     }
 }
@@ -97,24 +97,16 @@ fn changes_for_an_outdated_region_epoch_are_not_applied() {
     let mut cluster = Cluster::new(|_| {});
     let node = cluster.leader();
     let lead = lead(&mut cluster);
-    let mut narrower = changes(&cluster, &lead, "wa");
-    let late = changes(&cluster, &lead, "wb");
-    let mut region: Region = (**cluster.servers[&node].machine().region()).clone();
-    region.end = "m".into();
-    region.epoch.version += 1;
-    region.put(&mut narrower.batch);
-    cluster.step(
-        node,
-        Event::Decided(vec![(FIRST, narrower), (SECOND, late)]),
-    );
+    let current = changes(&cluster, &lead, "wa");
+    let mut late = changes(&cluster, &lead, "wb");
+    late.epoch.configuration -= 1;
+    cluster.step(node, Event::Decided(vec![(FIRST, current), (SECOND, late)]));
     cluster.pass(100);
     assert!(matches!(cluster.answer(FIRST), Some(Answer::Done(_))));
     assert_eq!(cluster.answer(SECOND), Some(Answer::Stale));
     for node in 1..=3 {
         assert!(holds(&cluster, node, "wa") && !holds(&cluster, node, "wb"));
-        assert_eq!(**cluster.servers[&node].machine().region(), region);
     }
-    assert!(region.contains(b"l") && !region.contains(b"m"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use percolator::{Intent, Mode, Mutation, Prewrite, Timestamp};
 use raft::{LogId, Refused};
-use replica::{Answer, Epoch, Lead, Region};
+use replica::{Answer, Epoch, Lead};
 use storage::{Batch, Engine, MemoryEngine};
 
 use super::store::Store;
@@ -127,21 +127,21 @@ impl World {
     }
 
     pub(super) fn epoch(&self) -> Epoch {
-        self.store.standing().region.epoch
+        self.store.standing().epoch
     }
 
     pub(super) async fn timestamp(&self) -> Timestamp {
         self.store.timestamps(&[1]).await.unwrap()[0].last()
     }
 
-    /// Sets the epoch, and shows the keys of `region` as region 2.
-    pub(super) fn set_region(&self, region: Region) {
+    /// Sets the epoch, and shows the keys between `bounds` as region 2.
+    pub(super) fn set_region(&self, (bounds, epoch): ([Bytes; 2], Epoch)) {
         self.store.shared().set_splits(Splits {
-            keys: vec![region.start.clone(), region.end.clone()],
+            keys: bounds.into(),
             interval_ms: None,
         });
         let standing = Leadership {
-            region: Arc::new(region),
+            epoch,
             ..self.store.standing()
         };
         self.store.shared().stand(standing);

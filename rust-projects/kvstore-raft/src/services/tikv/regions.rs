@@ -62,8 +62,8 @@ pub(super) fn peer(node: NodeId) -> metapb::Peer {
 pub(super) fn all(view: &ClusterState) -> impl Iterator<Item = Region> {
     let round = view.splits.interval_ms.map(|ms| crate::base::now_ms() / ms);
     let epoch = RegionEpoch {
-        conf_ver: view.standing.region.epoch.configuration,
-        version: view.standing.region.epoch.version + round.unwrap_or(0),
+        conf_ver: view.standing.epoch.configuration,
+        version: view.standing.epoch.version + round.unwrap_or(0),
     };
     // A region's id depends only on its start, so it stays the same when the region's neighbours split or merge.
     let splits = (2..).zip(&view.splits.keys);

@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::{
-    CheckSecondaries, CheckStatus, LockInfo, LockKind, MvccReader, Refusal, Release, Resolve,
-    ResolveRolledBack, RollbackCause, ScanLocks, Secondaries, Timestamp, TxnStatus,
+    CheckSecondaries, CheckStatus, LockInfo, LockKind, MvccReader, Refusal, Release, Request,
+    Resolve, ResolveRolledBack, RollbackCause, ScanLocks, Secondaries, Timestamp, TxnStatus,
 };
 use proto::tikv::kvrpcpb::{self as pb, Action, ApiVersion};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
@@ -43,12 +43,6 @@ pub(super) async fn check_status(
     request: pb::CheckTxnStatusRequest,
 ) -> Result<pb::CheckTxnStatusResponse> {
     let epoch = admit(store, request.context.as_ref(), [&request.primary_key])?;
-    // The highest timestamp stands for a read of the latest version, or for a forced rollback.
-    let of_caller = [request.caller_start_ts, request.current_ts].into_iter();
-    let of_caller = of_caller.filter(|&ts| ts != Timestamp::MAX.0);
-    store
-        .check_not_in_future(of_caller.chain([request.lock_ts]))
-        .await?;
     let check = CheckStatus {
         primary: request.primary_key,
         start_ts: Timestamp(request.lock_ts),
@@ -59,6 +53,7 @@ pub(super) async fn check_status(
         // Ignore `force_sync_commit`: `finish` finds out itself whether the transaction has changed to two phases.
         force_two_phases: false,
     };
+    store.check_not_in_future(check.highest_ts()).await?;
     let _permit = store.resolving.acquire().await;
     let mut response = pb::CheckTxnStatusResponse::default();
     let mut found = status(store, check.clone(), Caller::Client, epoch).await;
@@ -246,14 +241,11 @@ async fn finish(
         }
         let state = store.finish(held, term, epoch, decided).await?;
         commit_ts = state.commit_ts(lowest);
-        match state {
-            Secondaries::Committed(_) => break,
-            // The client has changed to two phases, so only the primary key decides.
-            Secondaries::Locked(locks) if locks.iter().any(|lock| lock.secondaries.is_none()) => {
-                asked.force_two_phases = true;
-                return store.change_unlimited(asked, epoch).await;
-            }
-            _ => {}
+        if state.needs_two_phases() {
+            asked.force_two_phases = true;
+            return store.change_unlimited(asked, epoch).await;
+        } else if let Secondaries::Committed(_) = state {
+            break;
         }
     }
     // A faulty client may have committed a secondary key at a timestamp that the primary's lock does not allow.
@@ -285,11 +277,11 @@ pub(super) async fn check_secondaries(
     request: pb::CheckSecondaryLocksRequest,
 ) -> Result<pb::CheckSecondaryLocksResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    store.check_not_in_future([request.start_version]).await?;
     let check = CheckSecondaries {
         keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
     };
+    store.check_not_in_future(check.highest_ts()).await?;
     let mut response = pb::CheckSecondaryLocksResponse::default();
     match store.change(check, epoch).await? {
         Secondaries::Locked(locks) => response.locks = locks.iter().map(lock_info).collect(),
@@ -341,10 +333,8 @@ pub(super) async fn resolve(
         }
     };
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    let highest = |(start_ts, commit_ts): (&Timestamp, &Option<Timestamp>)| {
-        commit_ts.unwrap_or_default().max(*start_ts).0
-    };
-    let highest = fates.iter().map(highest).max();
+    let timestamps = fates.keys().chain(fates.values().flatten());
+    let highest = timestamps.max().copied().unwrap_or_default();
     store.check_not_in_future(highest).await?;
     match request.keys.is_empty() {
         true => resolve_all(store, &fates, epoch).await?,
@@ -442,7 +432,7 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
     store.wait_for_changes().await;
     let mut range = KeyRange::all();
     loop {
-        let epoch = store.standing().region.epoch;
+        let epoch = store.standing().epoch;
         let view = store.view(epoch).await?;
         let locks = look(&*view, |view| {
             percolator::scan_locks(MvccReader::new(view), &range, safe_point, RESOLVED_TOGETHER)
@@ -625,16 +615,51 @@ async fn destroy(store: &Arc<Store>, request: &pb::UnsafeDestroyRangeRequest) ->
 
 #[cfg(test)]
 mod tests {
-    use percolator::{Intent, Mode, Request};
+    use percolator::{Commit, Intent, Mode};
     use storage::{Engine, MemoryEngine};
 
     use super::*;
-    use crate::services::tikv::fake::prewrite;
+    use crate::services::tikv::fake::{World, prewrite};
 
     fn lock(engine: &MemoryEngine, key: String, start_ts: Timestamp) {
         let prewrite = prewrite(key.into(), Intent::Lock, start_ts, Mode::TwoPhases);
         let decided = prewrite.decide(MvccReader::new(engine)).unwrap();
         engine.write(&decided.changes).unwrap();
+    }
+
+    #[tokio::test]
+    async fn resolver_reports_the_commit_timestamp_of_the_primary() {
+        let world = World::new();
+        let (store, epoch, start_ts) = (&world.store, world.epoch(), world.timestamp().await);
+        let mode = Mode::Async {
+            secondaries: Vec::new(),
+            max_read_ts: Timestamp::ZERO,
+        };
+        let locked = store.change(prewrite("k".into(), Intent::Delete, start_ts, mode), epoch);
+        let lowest = locked.await.unwrap().min_commit_ts;
+        let check = CheckStatus {
+            primary: "k".into(),
+            start_ts,
+            caller_start_ts: Timestamp::ZERO,
+            now: Timestamp::MAX,
+            rollback_if_unknown: false,
+            about_pessimistic_lock: false,
+            force_two_phases: false,
+        };
+        let Ok(TxnStatus::Alive { lock, .. }) = store.change(check.clone(), epoch).await else {
+            panic!("the primary is not locked");
+        };
+        // The client commits in two phases after the resolver has read the lock.
+        let commit_ts = lowest.next();
+        let commit = Commit {
+            keys: vec!["k".into()],
+            start_ts,
+            commit_ts,
+            held: KeyRange::all(),
+        };
+        store.change(commit, epoch).await.unwrap();
+        let status = finish(store, lock, check, Caller::Client, epoch).await;
+        assert_eq!(status.unwrap(), TxnStatus::Committed(commit_ts));
     }
 
     #[test]

@@ -151,7 +151,7 @@ impl Admission {
             version: context.api_version(),
             mode,
             region,
-            epoch: view.standing.region.epoch,
+            epoch: view.standing.epoch,
         })
     }
 

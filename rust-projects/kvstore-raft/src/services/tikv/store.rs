@@ -376,23 +376,18 @@ impl Store {
         }
     }
 
-    /// Checks the timestamps of a request that changes data. A lock or a record in the future would block its key until that time. A commit
-    /// timestamp may be one above the newest timestamp.
+    /// Checks the [`Request::highest_ts`] of a client's request. A commit timestamp may be one above the newest timestamp.
     ///
     /// # Errors
     /// [`Failure::TimestampNotIssued`].
-    pub(super) async fn check_not_in_future(
-        &self,
-        timestamps: impl IntoIterator<Item = u64>,
-    ) -> Result<(), Failure> {
-        let highest = timestamps.into_iter().max().unwrap_or_default();
-        let (term, before) = (
-            self.shared.look().standing.term,
-            Timestamp(highest.saturating_sub(1)),
-        );
-        match self.oracle.has_given(term, before) {
+    pub(super) async fn check_not_in_future(&self, highest: Timestamp) -> Result<(), Failure> {
+        let term = self.shared.look().standing.term;
+        match self
+            .oracle
+            .has_given(term, highest.previous().unwrap_or_default())
+        {
             true => Ok(()),
-            false => self.check_given(Timestamp(highest)).await,
+            false => self.check_given(highest).await,
         }
     }
 
@@ -410,7 +405,7 @@ impl Store {
     }
 
     fn still_at(&self, epoch: Epoch) -> Result<(), Failure> {
-        match self.standing().region.epoch == epoch {
+        match self.standing().epoch == epoch {
             true => Ok(()),
             false => Err(Failure::Stale),
         }
@@ -602,7 +597,7 @@ impl Store {
     /// [`Failure`].
     pub(super) async fn apply_anywhere(&self, term: Term, batch: Batch) -> Result<(), Failure> {
         loop {
-            let epoch = self.standing().region.epoch;
+            let epoch = self.standing().epoch;
             match self.apply(term, epoch, batch.clone()).await {
                 // Nothing was changed, because the epoch is outdated. Try again with the current epoch.
                 Err(Failure::Stale) => {}

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use percolator::{
     Acquire, BatchGet, CheckStatus, Commit, Get, Heartbeat, Intent, Mode, Mutation, Prewrite,
-    Refusal, Release, Rollback, Scan, Timestamp,
+    Refusal, Release, Request, Rollback, Scan, Timestamp,
 };
 use proto::tikv::kvrpcpb::prewrite_request::PessimisticAction;
 use proto::tikv::kvrpcpb::{self as pb, Op};
@@ -116,14 +116,21 @@ pub(super) fn bounded<T: prost::Message>(items: impl Iterator<Item = T>) -> Resu
     checked.collect()
 }
 
-/// Checks the total size of the locks. Each lock repeats the primary key, so the locks may be much
-/// larger than the request.
-fn locks_must_fit(keys: usize, primary: &[u8]) -> Result<()> {
-    let bytes = keys.saturating_mul(primary.len());
-    match bytes > MAX_CHANGE_BYTES {
-        true => Err(Failure::TooLarge(bytes)),
-        false => Ok(()),
+/// Checks a request that locks the keys of `mutations`. Each lock repeats the primary key, so the locks may be much larger than the request.
+fn admit_locks(
+    store: &Store,
+    context: Option<&pb::Context>,
+    mutations: &[pb::Mutation],
+    primary: &Bytes,
+) -> Result<Admission> {
+    let keys = mutations.iter().map(|mutation| &mutation.key);
+    let admission = Admission::of_keys(store, route::Mode::Transactional, context, keys)?;
+    let bytes = mutations.len().saturating_mul(primary.len());
+    if bytes > MAX_CHANGE_BYTES {
+        return Err(Failure::TooLarge(bytes));
     }
+    admission.check_key_of_any_region(primary)?;
+    Ok(admission)
 }
 
 /// Shortens the lifetime `ttl_ms` of a lock, which counts from `start_ts`, so that it ends at most [`MAX_LIFETIME_MS`] from now.
@@ -190,27 +197,13 @@ pub(super) async fn prewrite(
     store: &Arc<Store>,
     request: pb::PrewriteRequest,
 ) -> Result<pb::PrewriteResponse> {
-    let keys = request.mutations.iter().map(|mutation| &mutation.key);
-    let admission = Admission::of_keys(
-        store,
-        route::Mode::Transactional,
-        request.context.as_ref(),
-        keys,
-    )?;
-    store
-        .check_not_in_future([
-            request.start_version,
-            request.for_update_ts,
-            request.min_commit_ts,
-        ])
-        .await?;
+    let context = request.context.as_ref();
+    let admission = admit_locks(store, context, &request.mutations, &request.primary_lock)?;
     let mutations = request.mutations.into_iter().map(intent);
     let mut mutations = mutations.collect::<Result<Vec<_>>>()?;
     for (mutation, action) in mutations.iter_mut().zip(&request.pessimistic_actions) {
         mutation.holds_pessimistic_lock = *action == PessimisticAction::DoPessimisticCheck as i32;
     }
-    locks_must_fit(mutations.len(), &request.primary_lock)?;
-    admission.check_key_of_any_region(&request.primary_lock)?;
     check_distinct(&mutations)?;
     let max_read_ts = Timestamp::ZERO;
     let (one_phase, asynchronous) = (request.try_one_pc, request.use_async_commit);
@@ -235,6 +228,7 @@ pub(super) async fn prewrite(
         for_update_ts: Timestamp(request.for_update_ts),
         mode,
     };
+    store.check_not_in_future(prewrite.highest_ts()).await?;
     let mut response = pb::PrewriteResponse::default();
     match store.change(prewrite, admission.epoch()).await {
         Ok(done) => {
@@ -255,8 +249,14 @@ pub(super) async fn commit(
     request: pb::CommitRequest,
 ) -> Result<pb::CommitResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    let checked = store.check_not_in_future([request.commit_version]).await;
-    if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, request.keys.first()) {
+    let mut commit = Commit {
+        keys: distinct(request.keys),
+        start_ts: Timestamp(request.start_version),
+        commit_ts: Timestamp(request.commit_version),
+        held: KeyRange::all(),
+    };
+    let checked = store.check_not_in_future(commit.highest_ts()).await;
+    if let (Err(Failure::TimestampNotIssued(_)), Some(first)) = (&checked, commit.keys.first()) {
         // This error tells the client that its transaction is aborted, so let the locks expire now. The request has no effect unless
         // `first` is the primary key of a two-phase commit.
         let expire = CheckStatus {
@@ -271,12 +271,6 @@ pub(super) async fn commit(
         let _ = store.change(expire, epoch).await;
     }
     checked?;
-    let mut commit = Commit {
-        keys: distinct(request.keys),
-        start_ts: Timestamp(request.start_version),
-        commit_ts: Timestamp(request.commit_version),
-        held: KeyRange::all(),
-    };
     let mut committed = store.change(commit.clone(), epoch).await;
     if let Err(Failure::Refused(Refusal::PrimaryNotCommitted { primary, .. })) = &committed {
         // If tikv-client 0.4.0 does not find the region of the primary key, it commits the other keys without the primary key. So commit
@@ -295,11 +289,11 @@ pub(super) async fn rollback(
     request: pb::BatchRollbackRequest,
 ) -> Result<pb::BatchRollbackResponse> {
     let epoch = admit(store, request.context.as_ref(), &request.keys)?;
-    store.check_not_in_future([request.start_version]).await?;
     let rollback = Rollback {
         keys: distinct(request.keys),
         start_ts: Timestamp(request.start_version),
     };
+    store.check_not_in_future(rollback.highest_ts()).await?;
     store.change(rollback, epoch).await?;
     Ok(pb::BatchRollbackResponse::default())
 }
@@ -308,23 +302,8 @@ pub(super) async fn lock(
     store: &Arc<Store>,
     request: pb::PessimisticLockRequest,
 ) -> Result<pb::PessimisticLockResponse> {
-    let mutations = request.mutations;
-    let keys = mutations.iter().map(|mutation| &mutation.key);
-    let admission = Admission::of_keys(
-        store,
-        route::Mode::Transactional,
-        request.context.as_ref(),
-        keys,
-    )?;
-    locks_must_fit(mutations.len(), &request.primary_lock)?;
-    admission.check_key_of_any_region(&request.primary_lock)?;
-    store
-        .check_not_in_future([
-            request.start_version,
-            request.for_update_ts,
-            request.min_commit_ts,
-        ])
-        .await?;
+    let (context, mutations) = (request.context.as_ref(), request.mutations);
+    let epoch = admit_locks(store, context, &mutations, &request.primary_lock)?.epoch();
     let is_new = |mutation: &pb::Mutation| mutation.assertion == pb::Assertion::NotExist as i32;
     let acquire = Acquire {
         must_be_new: mutations.iter().any(is_new),
@@ -337,12 +316,12 @@ pub(super) async fn lock(
         ttl_ms: lifetime_ms(store, request.start_version, request.lock_ttl).await?,
         min_commit_ts: Timestamp(request.min_commit_ts),
     };
+    store.check_not_in_future(acquire.highest_ts()).await?;
     let deadline = Instant::now() + patience(request.wait_timeout);
     let mut response = pb::PessimisticLockResponse::default();
     // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go client lets the application choose this
     // timestamp, so it must learn about newer commits. Only the Go client sets `min_commit_ts`.
     let takes_newest = request.return_values && request.min_commit_ts == 0;
-    let epoch = admission.epoch();
     match store.acquire(acquire, takes_newest, epoch, deadline).await {
         Ok(values) if request.return_values || request.check_existence => {
             response.not_founds = values.iter().map(Option::is_none).collect();

@@ -100,7 +100,7 @@ async fn collect(
 ) -> Result<(), Failure> {
     finish_below(store, safe_point).await?;
     while let Some(range) = rest.clone() {
-        let epoch = store.standing().region.epoch;
+        let epoch = store.standing().epoch;
         let found = {
             let view = store.view(epoch).await?;
             run_blocking(|| garbage(MvccReader::new(&*view), &range, safe_point, PAGE))?
@@ -121,7 +121,7 @@ async fn collect(
 /// Removes the expired raw values in `range`. Afterwards, `range` contains the keys that are left after a failure, or else all keys.
 async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure> {
     loop {
-        let epoch = store.standing().region.epoch;
+        let epoch = store.standing().epoch;
         let now_ms = store.leader_now_ms().await?;
         let page = {
             let view = store.view(epoch).await?;

@@ -83,7 +83,7 @@ fn full_disks_accept_the_writes_that_garbage_collection_needs() {
             panic!("there is no leader");
         };
         let (term, server) = (lead.term, &cluster.servers[&cluster.leader()]);
-        let epoch = server.machine().region().epoch;
+        let epoch = server.machine().epoch();
         measure(&mut cluster, &[1, 2, 3], 0);
         let mut batch = Batch::new();
         batch.put(key.to_owned(), vec![0; value_bytes]);
@@ -376,7 +376,7 @@ fn raw_values_and_locks_cannot_grow_on_a_full_disk() {
     let put = |cluster: &mut Cluster, key: &'static str, value: &'static str| {
         let leader = &cluster.servers[&cluster.leader()];
         let term = leader.core().hard_state().term;
-        let epoch = leader.machine().region().epoch;
+        let epoch = leader.machine().epoch();
         let mut batch = Batch::new();
         batch.put(key, value);
         let changes = Changes { term, epoch, batch };

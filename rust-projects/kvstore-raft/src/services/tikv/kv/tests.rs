@@ -8,7 +8,7 @@ use commands::clock::SteadyClock;
 use proto::tikv::errorpb;
 use proto::tikv::kvrpcpb::{ApiVersion, Context};
 use proto::tikv::metapb::{Peer, RegionEpoch};
-use replica::{Epoch, Region};
+use replica::Epoch;
 
 mod limits;
 
@@ -30,15 +30,12 @@ fn encoded(mode: char, name: &str) -> Bytes {
 
 /// Returns a region that begins at the first of [`KEYS`] and ends at the third. `mode` is `r` for raw and `x` for transactional keys, and
 /// `version` is the number of changes of the region.
-fn region(mode: char, version: u64) -> Region {
-    Region {
-        start: encoded(mode, KEYS[0]),
-        end: encoded(mode, KEYS[2]),
-        epoch: Epoch {
-            version,
-            configuration: 1,
-        },
-    }
+fn region(mode: char, version: u64) -> ([Bytes; 2], Epoch) {
+    let epoch = Epoch {
+        version,
+        configuration: 1,
+    };
+    ([encoded(mode, KEYS[0]), encoded(mode, KEYS[2])], epoch)
 }
 
 fn context(version: u64) -> Option<Context> {
