@@ -97,7 +97,7 @@ const TABLE: &[(&str, &str)] = &[
     ),
     (
         "cluster-tests",
-        "storage storage-tikv wire resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv wire commands resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
     ("xtask", "planted-bugs"),
 ];

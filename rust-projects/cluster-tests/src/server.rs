@@ -1,9 +1,9 @@
 //! The program `test-server`: `kvs-server --store` for the tests of this crate. It exits when its standard input is closed.
 //!
 //! If the variable `TEST_CLOCK` names a file, the server takes its time from there. Each line has a timestamp of the cluster, and the time
-//! in milliseconds that applies from this timestamp on.
+//! in milliseconds that applies from this timestamp on. The variables `TEST_BATCH_BYTES` and `TEST_REPLY_BYTES` must then contain its limits.
 
-use kvs_server::server::{self, Args, Config};
+use kvs_server::server::{self, Args, Config, StoreTest};
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     std::thread::spawn(|| {
@@ -12,8 +12,11 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     });
     let mut config = Config::new(&command_line::parse::<Args>())?;
     if std::env::var_os("TEST_CLOCK").is_some() {
-        config.store_clock =
-            Some(|timestamp| scripted_ms(timestamp).expect("the test has written the clock"));
+        config.store_test = Some(StoreTest {
+            clock: |timestamp| scripted_ms(timestamp).expect("the test has written the clock"),
+            batch_bytes: std::env::var("TEST_BATCH_BYTES")?.parse()?,
+            reply_bytes: std::env::var("TEST_REPLY_BYTES")?.parse()?,
+        });
     }
     Ok(server::run(config)?)
 }

@@ -64,8 +64,8 @@ pub use local::LocalState;
 pub use overlay::Overlay;
 pub use scripts::Scripts;
 pub use session::{
-    Admitted, Connections, Decision, Endpoint, ServerInfo, Session, SessionContext, SessionSummary,
-    Topology,
+    Admitted, Connections, Decision, Endpoint, ExecSize, ServerInfo, Session, SessionContext,
+    SessionSummary, Topology,
 };
 pub use version::{REDIS_VERSION, Version};
 pub use watch::{WatchTable, Watches};

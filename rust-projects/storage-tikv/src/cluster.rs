@@ -1,6 +1,7 @@
 //! Sends requests to a cluster: finds the placement driver and the leader of each region, and repeats requests that fail.
 
 use std::collections::{BTreeMap, HashMap};
+use std::error::Error as _;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -17,9 +18,10 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
 use crate::Address;
+use crate::timestamps::TimestampStream;
 
 /// Time limit for the first attempt of a request. A node that hangs is given up after this time.
-const ATTEMPT: Duration = Duration::from_secs(2);
+pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_millis(128);
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -40,6 +42,10 @@ struct State {
     members: Vec<String>,
     /// The address of the placement driver's leader, and the id of the cluster.
     driver: Option<(String, u64)>,
+    /// The stream to this leader.
+    timestamps: Option<TimestampStream>,
+    /// The addresses of the known stores, by their ids.
+    stores: HashMap<u64, String>,
     /// The known regions, by their first key.
     routes: BTreeMap<Bytes, Route>,
 }
@@ -91,7 +97,7 @@ replies!(BatchGetResponse ScanResponse PrewriteResponse CommitResponse CheckTxnS
     ResolveLockResponse PessimisticRollbackResponse ScanLockResponse);
 
 /// The reason why one attempt of a request has failed. The request may still have taken effect.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub(crate) enum Failure {
     /// Another attempt may succeed.
     #[error("{0}")]
@@ -120,7 +126,7 @@ impl From<Status> for Failure {
     }
 }
 
-type Attempt<T> = std::result::Result<T, Failure>;
+pub(crate) type Attempt<T> = std::result::Result<T, Failure>;
 
 impl Cluster {
     pub(crate) fn new(address: &Address) -> Self {
@@ -176,15 +182,24 @@ impl Cluster {
         let mut questions = JoinSet::new();
         for address in addresses {
             let mut member = PdClient::new(self.channel(&address)?);
-            questions
-                .spawn(async move { member.get_members(pd::GetMembersRequest::default()).await });
+            questions.spawn(async move {
+                let answer = member.get_members(pd::GetMembersRequest::default()).await;
+                (address, answer)
+            });
         }
         let mut failure = Failure::Temporary("the placement driver has no leader".into());
-        while let Some(Ok(answer)) = questions.join_next().await {
+        while let Some(Ok((address, answer))) = questions.join_next().await {
             let address_of = |member: &pd::Member| {
                 Some(member.client_urls.first()?.split("://").last()?.to_owned())
             };
             match answer.map(Response::into_inner) {
+                // A cluster that has answered before may have lost a node during the request.
+                Err(status) if is_other_protocol(&status) && self.state().members.is_empty() => {
+                    failure = Failure::Permanent(format!(
+                        "{address} does not answer in TiKV's protocol without TLS: pass the address of the placement driver (for kvs-node its `--peer-addr`, such as 127.0.0.1:2379), not a port for Redis clients"
+                    ));
+                }
+                Err(_) if matches!(failure, Failure::Permanent(_)) => {}
                 Err(status) => failure = status.into(),
                 Ok(found) => {
                     if let Some(leader) = found.leader.as_ref().and_then(address_of) {
@@ -221,6 +236,7 @@ impl Cluster {
             };
             {
                 let mut state = self.state();
+                state.timestamps = None;
                 if let Some((address, _)) = state.driver.take() {
                     state.channels.remove(&address);
                 }
@@ -233,28 +249,12 @@ impl Cluster {
 
     /// Returns a timestamp above all that the cluster has issued before.
     pub(crate) async fn timestamp(&self, until: Instant) -> Result<Timestamp> {
-        self.ask_driver(until, |mut driver, header| async move {
-            let request = pd::TsoRequest {
-                header,
-                count: 1,
-                dc_location: "global".into(),
-            };
-            let reply = driver
-                .tso(tokio_stream::once(request))
-                .await?
-                .into_inner()
-                .message()
-                .await?;
-            let given = reply.and_then(|reply| reply.timestamp);
-            let given = given.ok_or_else(|| {
-                Failure::Temporary("the placement driver sent no timestamp".into())
-            })?;
-            Ok(Timestamp(
-                (given.physical.cast_unsigned() << percolator::LOGICAL_BITS)
-                    + given.logical.cast_unsigned(),
-            ))
-        })
-        .await
+        let ask = |driver, header| {
+            let start = || TimestampStream::start(driver, header);
+            let stream = self.state().timestamps.get_or_insert_with(start).clone();
+            async move { stream.next().await }
+        };
+        self.ask_driver(until, ask).await
     }
 
     fn known_route(&self, key: &[u8]) -> Option<Route> {
@@ -287,12 +287,19 @@ impl Cluster {
             };
             let leader = found.leader.filter(|leader| leader.store_id != 0);
             let (region, leader) = found.region.zip(leader).ok_or_else(|| missing("leader"))?;
-            let request = pd::GetStoreRequest {
-                header,
-                store_id: leader.store_id,
+            let store_id = leader.store_id;
+            let known = self.state().stores.get(&store_id).cloned();
+            let address = match known {
+                Some(address) => address,
+                None => {
+                    let found = driver
+                        .get_store(pd::GetStoreRequest { header, store_id })
+                        .await?;
+                    let store = found.into_inner().store.ok_or_else(|| missing("store"))?;
+                    self.state().stores.insert(store_id, store.address.clone());
+                    store.address
+                }
             };
-            let store = driver.get_store(request).await?.into_inner().store;
-            let address = store.ok_or_else(|| missing("store"))?.address;
             let decode = |bound: &Bytes| match bound.is_empty() {
                 true => Ok(Bytes::new()),
                 false => memcomparable_decoded(bound)
@@ -352,7 +359,12 @@ impl Cluster {
                 failure
             }
         };
-        self.state().routes.remove(&route.start);
+        let mut state = self.state();
+        state.routes.remove(&route.start);
+        if !matches!(failure, Failure::Moved(_)) {
+            // The store may have a new address.
+            state.stores.retain(|_, address| *address != route.address);
+        }
         Err(failure)
     }
 
@@ -393,6 +405,11 @@ impl Cluster {
     pub(crate) fn single_attempt(until: Instant) -> Instant {
         until.min(Instant::now() + ATTEMPT)
     }
+}
+
+/// Returns true if the server has accepted the connection, but has not replied with gRPC.
+fn is_other_protocol(status: &Status) -> bool {
+    status.source().is_some() && status.code() != Code::Unavailable
 }
 
 pub(crate) async fn within<T>(

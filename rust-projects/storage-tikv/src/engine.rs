@@ -140,7 +140,8 @@ impl TikvEngine {
     /// Connects with the default [`Options`].
     ///
     /// # Errors
-    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the cluster refuses transactions.
+    /// [`Error::Unreachable`] if no node answers; [`Error::Backend`] if the address belongs to another kind of server, or if the
+    /// cluster refuses transactions.
     pub fn connect(address: &Address) -> Result<Self> {
         Self::connect_with(address, &Options::default())
     }

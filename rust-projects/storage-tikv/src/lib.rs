@@ -39,7 +39,7 @@
 //! # How it works
 //!
 //! `engine` and `view` implement the traits, and run each operation on the thread of `client`. `session` reads and resolves
-//! locks, `write` commits, and `cluster` finds the leader of each region.
+//! locks, `write` commits, `timestamps` asks the placement driver for the time, and `cluster` finds the leader of each region.
 
 mod address;
 #[cfg(feature = "client")]
@@ -51,6 +51,8 @@ mod engine;
 mod location;
 #[cfg(feature = "client")]
 mod session;
+#[cfg(feature = "client")]
+mod timestamps;
 #[cfg(feature = "client")]
 mod view;
 #[cfg(feature = "client")]

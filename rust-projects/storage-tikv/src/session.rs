@@ -134,19 +134,24 @@ impl Session {
         Ok(found)
     }
 
-    /// Returns true if it is certain that none of the sorted `keys` was written above `since`, and that none is being written.
-    pub(crate) async fn are_unchanged(&self, mut keys: &[Bytes], since: Timestamp) -> Result<bool> {
+    /// Returns the timestamp of a write to one of the sorted `keys` above `since`, or zero if one of them is being written.
+    pub(crate) async fn change_after(
+        &self,
+        mut keys: &[Bytes],
+        since: Timestamp,
+    ) -> Result<Option<Timestamp>> {
         let mut limit = MAX_KEYS;
         while !keys.is_empty() {
             let (mut reply, count) = self
                 .get_some(keys, since, IsolationLevel::RcCheckTs, &mut limit)
                 .await?;
-            if !errors_in(reply.error, &mut reply.pairs).is_empty() {
-                return Ok(false);
+            if let Some(error) = errors_in(reply.error, &mut reply.pairs).pop() {
+                let conflict = error.conflict.unwrap_or_default();
+                return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
             }
             keys = &keys[count..];
         }
-        Ok(true)
+        Ok(None)
     }
 
     /// Returns the next page of a scan. A page ends at the end of a region, so it can be empty although more pages follow.

@@ -32,15 +32,16 @@ impl View {
         self.at
     }
 
-    /// Returns true if none of `keys` was written after `since`. May also return false if a transaction only tried to write one of them.
+    /// Returns the timestamp at which one of `keys` was written after `since`; `None` if none was written. May return [`Timestamp::ZERO`] if a
+    /// transaction only tried to write one of them.
     /// To cover all writes up to the timestamp of this view, read the keys first.
     ///
     /// # Errors
     /// [`Error::Unreachable`].
-    pub fn are_unchanged(&self, keys: &[&[u8]], since: Timestamp) -> Result<bool> {
+    pub fn change_after(&self, keys: &[&[u8]], since: Timestamp) -> Result<Option<Timestamp>> {
         let keys = self.sorted(keys);
         self.client
-            .run(|session| async move { session.are_unchanged(&keys, since).await })
+            .run(|session| async move { session.change_after(&keys, since).await })
     }
 
     /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later call with the same `name` replaces this

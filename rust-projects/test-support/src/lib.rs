@@ -32,7 +32,7 @@ pub use ports::{free_addrs, free_ports};
 pub use process::{DEADLINE, Process, is_installed, memory_bytes, poll, until};
 pub use resp::{Info, Resp};
 pub use rustix::process::Signal;
-pub use scenarios::{check_scenarios, scenarios, show_reply};
+pub use scenarios::{check_scenarios, scenarios, show_next_reply, show_reply};
 pub use server::Server;
 
 /// An error of a test or benchmark that runs programs.

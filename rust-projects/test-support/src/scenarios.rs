@@ -1,6 +1,7 @@
 //! Runs scenarios: text files that contain commands and their expected output.
 
 use std::fs;
+use std::io::BufRead;
 use std::path::{Path, PathBuf};
 
 use wire::{Protocol, Reply};
@@ -74,19 +75,27 @@ pub fn show_reply(reply: &Reply, protocol: Protocol) -> String {
     text
 }
 
-fn show_item(wire: &mut &[u8], depth: usize, text: &mut String) {
-    let end = wire
-        .windows(2)
-        .position(|pair| pair == b"\r\n")
-        .expect("each item has a line");
-    let (line, rest) = (&wire[..end], &wire[end + 2..]);
-    *wire = rest;
-    let header = std::str::from_utf8(line).expect("the line is text");
+/// Reads the next reply from a connection, and formats it as [`show_reply`] does.
+///
+/// # Panics
+/// Panics if the connection ends before the reply is complete.
+pub fn show_next_reply(wire: &mut impl BufRead) -> String {
+    let mut text = String::new();
+    show_item(wire, 1, &mut text);
+    text
+}
+
+fn show_item(wire: &mut impl BufRead, depth: usize, text: &mut String) {
+    let mut line = String::new();
+    wire.read_line(&mut line).expect("a line of text");
+    let header = line.strip_suffix("\r\n").expect("each item has a line");
+    let line = header.as_bytes();
     let number = || header[1..].parse::<i64>().expect("a length");
     text.extend(std::iter::repeat_n("  ", depth));
     if matches!(line[0], b'$' | b'=') && number() >= 0 {
-        let (body, rest) = wire.split_at(number() as usize);
-        *wire = &rest[2..];
+        let mut body = vec![0; number() as usize + 2];
+        wire.read_exact(&mut body).expect("a complete string");
+        let body = body.strip_suffix(b"\r\n").expect("the end of the string");
         let kind = if line[0] == b'=' { "=" } else { "" };
         *text += &format!("{kind}\"{}\"\n", body.escape_ascii());
         return;

@@ -299,6 +299,39 @@ fn unreachable_address_is_reported_quickly() {
 }
 
 #[test]
+fn redis_port_is_refused_with_the_option_to_use() {
+    let cluster = Cluster::start(1);
+    let port = cluster.place.port(1);
+    test_support::ask(port, &["PING"]);
+    let address = format!("tikv://127.0.0.1:{port}/shop").parse().unwrap();
+    let options = Options {
+        connect_patience: DEADLINE,
+        ..Options::default()
+    };
+    let error = TikvEngine::connect_with(&address, &options).unwrap_err();
+    assert!(error.to_string().contains("--peer-addr"), "{error}");
+}
+
+#[test]
+fn shared_timestamps_are_unique_and_never_old() {
+    let cluster = shared_cluster();
+    let engines = [cluster.engine("one"), cluster.engine("other")];
+    let issued = Mutex::new(std::collections::BTreeSet::new());
+    std::thread::scope(|scope| {
+        for engine in engines.iter().cycle().take(16) {
+            scope.spawn(|| {
+                for _ in 0..20 {
+                    let newest = issued.lock().unwrap().last().copied();
+                    let own = engine.view().unwrap().timestamp();
+                    assert!(Some(own) > newest, "{own} after {newest:?}");
+                    assert!(issued.lock().unwrap().insert(own), "{own} twice");
+                }
+            });
+        }
+    });
+}
+
+#[test]
 fn acknowledged_batches_survive_killed_nodes() {
     let mut cluster = Cluster::start(3);
     let engine = cluster.engine("killed");

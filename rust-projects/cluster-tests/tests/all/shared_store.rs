@@ -1,13 +1,14 @@
 //! Tests of `kvs-server --store`: servers that keep their data in a cluster, while its regions split and merge.
 
-use std::collections::BTreeMap;
+mod scenarios;
+
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 
 use storage::{Direction, KeyRange, Reader};
 use test_support::{DEADLINE, Process, call, connect, free_ports, leader, until};
-use wire::{Client, Protocol, Reply, RequestParser};
+use wire::{Client, Reply};
 
 use crate::support::Cluster;
 
@@ -169,6 +170,27 @@ fn watch_sees_changes_through_another_server() {
 }
 
 #[test]
+fn replies_about_the_server_in_a_transaction_are_limited() {
+    let cluster = cluster(1);
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--max-client-memory-mib=16");
+    let _server = Process::start(command).unwrap();
+    let requests = [
+        &["MULTI", "INCR k"][..],
+        &["COMMAND"; 400],
+        &["INCR k", "EXEC"],
+    ]
+    .concat();
+    let Some(Reply::Array(replies)) = pipeline(&mut connect(port), &requests) else {
+        panic!("EXEC has failed");
+    };
+    assert!(matches!(replies[1], Reply::Array(_)));
+    assert!(matches!(&replies[400], Reply::Error(text) if text.contains("ask for less")));
+    assert_eq!(replies[401], Reply::Integer(2));
+}
+
+#[test]
 fn flushall_deletes_more_keys_than_one_transaction_holds() {
     let cluster = cluster(1);
     let (_server, port) = server(&cluster);
@@ -223,83 +245,4 @@ fn garbage_collection_keeps_what_a_view_needs() {
     assert_eq!(collect().unwrap(), None);
     view.keep("test", 0).unwrap();
     assert!(collect().unwrap_err().to_string().contains("safe point"));
-}
-
-/// The scenarios of the crate `commands` that do not depend on the settings of its test server.
-const SCENARIOS: &str = "bits compare counters databases expiry keys rename_and_inspect scan set_options strings transactions";
-
-#[test]
-fn scenarios_of_commands_get_the_same_replies() {
-    let cluster = cluster(1);
-    let (engine, port, clock) = (
-        cluster.engine("shop"),
-        free_ports(1).start,
-        cluster.place.path().join("clock"),
-    );
-    let mut command = server_command(&cluster, port);
-    command.env("TEST_CLOCK", &clock);
-    let _server = Process::start(command).unwrap();
-    let (mut times, mut wrong) = (String::new(), String::new());
-    let mut set_time = |ms: u64| {
-        times += &format!("{} {ms}\n", engine.view().unwrap().timestamp());
-        std::fs::write(&clock, &times).unwrap();
-    };
-    for name in SCENARIOS.split(' ') {
-        let path =
-            test_support::root().join(format!("rust-projects/commands/tests/scenarios/{name}.txt"));
-        let text = std::fs::read_to_string(path).unwrap();
-        let (mut clients, mut now_ms, mut cursor) =
-            (BTreeMap::new(), 1_700_000_000_000, String::new());
-        set_time(now_ms);
-        assert_eq!(call(&mut connect(port), &["FLUSHALL"]), Reply::OK);
-        let mut lines = text.lines().peekable();
-        while let Some(line) = lines.next() {
-            let expected: String =
-                std::iter::from_fn(|| lines.next_if(|line| line.starts_with("  ")))
-                    .map(|line| format!("{line}\n"))
-                    .collect();
-            if let Some(ms) = line.strip_prefix("@ +") {
-                now_ms += ms.parse::<u64>().unwrap();
-                set_time(now_ms);
-            } else if let Some(id) = line.strip_prefix("@ close ") {
-                clients.remove(id);
-            } else if let Some((id, request)) =
-                line.split_once("> ").filter(|_| !line.starts_with('#'))
-            {
-                let client = clients
-                    .entry(if id.is_empty() { "1" } else { id })
-                    .or_insert_with(|| connect(port));
-                let reply = play(client, &request.replace("$cursor", &cursor));
-                if request.starts_with("SCAN")
-                    && let Some(next) = reply.split('"').nth(1).filter(|next| *next != "0")
-                {
-                    cursor = next.to_owned();
-                }
-                // The client's parser has one value for both kinds of null.
-                if reply.replace("*-1", "$-1")
-                    != expected.replace("*-1", "$-1").replace("  (closed)\n", "")
-                {
-                    wrong += &format!("{name}: {line}\nexpected\n{expected}got\n{reply}");
-                }
-                if expected.contains("(closed)") {
-                    clients.remove(if id.is_empty() { "1" } else { id });
-                }
-            }
-        }
-    }
-    assert!(wrong.is_empty(), "{wrong}");
-}
-
-/// Sends a request in the syntax of redis-cli, and returns the reply in the format of a scenario.
-fn play(client: &mut Client<TcpStream>, request: &str) -> String {
-    let mut line = format!("{request}\r\n").as_str().into();
-    let args = RequestParser::new(wire::Limits::default())
-        .parse(&mut line)
-        .unwrap()
-        .unwrap()
-        .args;
-    let reply = client
-        .call(&args.iter().map(AsRef::as_ref).collect::<Vec<_>>())
-        .unwrap();
-    test_support::show_reply(&reply, Protocol::Resp2)
 }

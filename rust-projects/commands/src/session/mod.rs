@@ -45,6 +45,7 @@ use transaction::Transaction;
 
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
+pub use transaction::ExecSize;
 
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]

@@ -3,13 +3,12 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use storage::Batch;
+use storage::{Batch, Op};
 use wire::Reply;
 
 use super::overload::{Allowance, within};
 use super::{Admitted, Session, SessionContext};
 use crate::error::{Outcome, Stop, settle};
-use crate::items::Items;
 use crate::{Command, CommandKind, Context, Overlay, Result, keyspace};
 
 /// Approximate memory that a queued argument takes in addition to its content, in bytes.
@@ -153,12 +152,10 @@ impl Session {
         batch: &mut Batch,
     ) -> Outcome {
         let mut overlay = Overlay::new(env.context.reader);
-        let mut replies = Items::new(
-            &env.context,
-            "the replies",
-            "ask for less in one transaction",
+        let (mut replies, mut size) = (
+            Vec::new(),
+            ExecSize::new(env.context.max_reply_bytes, env.context.limits.batch_bytes),
         );
-        let mut batch_bytes = 0_usize;
         let deadline = (env.clock)() + MAX_TIME;
         for args in requests {
             if (env.clock)() > deadline {
@@ -181,20 +178,56 @@ impl Session {
                 })?,
                 Err(reply) => reply,
             };
-            // Check after each request: short requests such as APPEND and GET can produce large results, and many of them would fill the memory.
-            replies.push(reply)?;
             let added = &batch.ops()[before..];
-            let added_bytes = added.iter().map(keyspace::op_bytes).sum::<usize>();
+            size.add(&reply, added).map_err(Stop::Refuse)?;
             if let Some(allowance) = allowance {
-                allowance.take(added_bytes)?;
+                allowance.take(added.iter().map(keyspace::op_bytes).sum())?;
             }
-            batch_bytes += added_bytes;
-            if batch_bytes > env.context.limits.batch_bytes {
-                return Err(Stop::Refuse(too_large(env.context.limits.batch_bytes)));
-            }
+            replies.push(reply);
             overlay.apply(added);
         }
-        Ok(replies.into_reply())
+        Ok(Reply::Array(replies))
+    }
+}
+
+/// The size of the replies and changes of a transaction. Check it after each request: short requests such as APPEND and GET can produce large
+/// results, and many of them would fill the memory.
+#[derive(Debug)]
+pub struct ExecSize {
+    reply_bytes: usize,
+    max_reply_bytes: usize,
+    batch_bytes: usize,
+    max_batch_bytes: usize,
+}
+
+impl ExecSize {
+    /// Returns the size of an empty transaction with these limits.
+    pub fn new(max_reply_bytes: usize, max_batch_bytes: usize) -> Self {
+        Self {
+            reply_bytes: 0,
+            max_reply_bytes,
+            batch_bytes: 0,
+            max_batch_bytes,
+        }
+    }
+
+    /// Counts the reply and the changes of one request.
+    ///
+    /// # Errors
+    /// The reply to EXEC if the transaction is now too large.
+    pub fn add(&mut self, reply: &Reply, changes: &[Op]) -> std::result::Result<(), Reply> {
+        self.reply_bytes += reply.memory_bytes();
+        self.batch_bytes += changes.iter().map(keyspace::op_bytes).sum::<usize>();
+        if self.reply_bytes > self.max_reply_bytes {
+            Err(Reply::error(format!(
+                "ERR the replies would take more than {} bytes: ask for less in one transaction",
+                self.max_reply_bytes
+            )))
+        } else if self.batch_bytes > self.max_batch_bytes {
+            Err(too_large(self.max_batch_bytes))
+        } else {
+            Ok(())
+        }
     }
 }
 

@@ -129,8 +129,8 @@ pub struct Config {
     pub store: Option<storage_tikv::Address>,
     /// True if this server moves the safe point of garbage collection in that cluster.
     pub collects_garbage: bool,
-    /// For tests: converts a timestamp of that cluster to the time in milliseconds since 1970. The server then leaves expired keys in the cluster.
-    pub store_clock: Option<fn(u64) -> u64>,
+    /// Settings that only tests use.
+    pub store_test: Option<StoreTest>,
     /// The data directory.
     pub data_dir: PathBuf,
     /// When writes are synced to the disk.
@@ -147,6 +147,17 @@ pub struct Config {
     pub threads: usize,
     /// Time without traffic after which a connection is closed; `None` for never.
     pub idle_timeout: Option<Duration>,
+}
+
+/// The clock and the limits of a server with `--store` in a test. Such a server leaves expired keys in the cluster.
+#[derive(Debug, Clone, Copy)]
+pub struct StoreTest {
+    /// Converts a timestamp of the cluster to the time in milliseconds since 1970.
+    pub clock: fn(u64) -> u64,
+    /// Maximum size of the changes of a request, in bytes.
+    pub batch_bytes: usize,
+    /// Maximum size of a reply, in bytes.
+    pub reply_bytes: usize,
 }
 
 /// Reasons why a configuration is refused. Each message says how to correct the configuration.
@@ -201,7 +212,7 @@ impl Config {
             engine: args.engine,
             store: args.store.clone(),
             collects_garbage: args.store_gc,
-            store_clock: None,
+            store_test: None,
             data_dir: match &args.data_dir {
                 Some(dir) => dir.clone(),
                 None if args.store.is_some() => PathBuf::new(),

@@ -29,7 +29,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time;
 
-pub use config::{Args, Config, ConfigError, DEFAULT_ADDR, Sync};
+pub use config::{Args, Config, ConfigError, DEFAULT_ADDR, StoreTest, Sync};
 
 use committer::Committer;
 use decider::Executor;

@@ -143,19 +143,10 @@ impl RemoteHandler {
     /// Returns the reply to a task, and updates the session. Returns `None` if the connection must be closed.
     async fn finish(&mut self, task: &Task, done: Done) -> Option<Reply> {
         if task.watched.is_some() {
-            let Reply::Array(mut replies) = done.reply else {
-                return Some(done.reply);
-            };
-            for ((args, command), reply) in
-                task.requests.iter().zip(task.commands()).zip(&mut replies)
-            {
-                if command.flow() == CommandKind::Connection
-                    && let Action::Reply(own) = self.admit(args)
-                {
-                    *reply = own;
-                }
-            }
-            return Some(Reply::Array(replies));
+            return Some(match done.reply {
+                Reply::Array(replies) => self.finish_exec(task, replies),
+                refusal => refusal,
+            });
         }
         if task.commands().any(|command| command.name() == "WATCH") {
             return Some(self.watch(task, done));
@@ -163,6 +154,31 @@ impl RemoteHandler {
         match flushed(task) {
             Some(databases) if done.is_too_large => self.flush_in_parts(databases).await,
             _ => Some(done.reply),
+        }
+    }
+
+    /// Executes the commands about the connection in a committed transaction, and puts their results into `replies`. If the replies become too
+    /// large, refuses a transaction that only reads. In another transaction, refuses only the remaining commands about the connection.
+    fn finish_exec(&mut self, task: &Task, mut replies: Vec<Reply>) -> Reply {
+        let (mut size, mut refusal) = (self.server.exec_size(), None);
+        let commands = task.requests.iter().zip(task.commands());
+        for ((args, command), reply) in commands.zip(&mut replies) {
+            if command.flow() == CommandKind::Connection {
+                // The following commands have already used the database of a SELECT.
+                if let Some(refusal) = refusal.as_ref().filter(|_| command.name() != "SELECT") {
+                    reply.clone_from(refusal);
+                } else if let Action::Reply(own) = self.admit(args) {
+                    *reply = own;
+                }
+            }
+            refusal = refusal.or_else(|| size.add(reply, &[]).err());
+        }
+        match refusal {
+            Some(refusal) if !task.writes() => {
+                self.session.select(task.database);
+                refusal
+            }
+            _ => Reply::Array(replies),
         }
     }
 
@@ -251,14 +267,21 @@ impl RemoteHandler {
                 coarse_time() - began,
             );
         }
-        while let Some(step) = self
+        while let Some(mut step) = self
             .steps
             .pop_front_if(|step| results.len() > 0 || !matches!(step.action, Action::Run(_)))
         {
             let is_last = matches!(step.action, Action::Close(_));
             let reply = match step.action {
                 Action::Reply(reply) | Action::Close(reply) => reply,
-                Action::Run(task) => self.finish(&task, results.next()?).await?,
+                Action::Run(task) => {
+                    let reply = self.finish(&task, results.next()?).await?;
+                    // A HELLO in a transaction also applies to the reply to EXEC.
+                    if task.watched.is_some() {
+                        step.protocol = step.protocol.map(|_| self.session.protocol());
+                    }
+                    reply
+                }
             };
             if let Some(protocol) = step.protocol {
                 reply.encode(protocol, replies);

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use commands::clock::StoreTime;
-use commands::{Connections, ServerInfo, keyspace};
+use commands::{Connections, ExecSize, ServerInfo, keyspace};
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, REDIS_VERSION};
 use storage::{Batch, Engine, Limits};
@@ -126,18 +126,21 @@ fn spawn_loop<T: Send + 'static>(
 
 impl Server {
     fn new(engine: TikvEngine, config: &Config, port: u16) -> Self {
-        let limits = engine.limits();
+        let (limits, test) = (engine.limits(), config.store_test);
         // The chunks of a value are separate records, so only the size of a transaction limits the value.
         let value_bytes = config.max_value_bytes.min(limits.batch_bytes / 8 * 7);
         Self {
             engine,
-            clock: config.store_clock,
+            clock: test.map(|test| test.clock),
             clients: Arc::new(Clients::new(config.for_connections(port), Arc::default())),
             limits: Limits {
                 value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,
+                batch_bytes: test.map_or(limits.batch_bytes, |test| test.batch_bytes),
                 ..limits
             },
-            max_reply_bytes: config.max_message_bytes().min(MAX_REPLY_BYTES),
+            max_reply_bytes: test.map_or(config.max_message_bytes().min(MAX_REPLY_BYTES), |test| {
+                test.reply_bytes
+            }),
             local: commands::LocalState::default(),
             queues: Queues::default(),
             attempts: Counter::default(),
@@ -145,6 +148,10 @@ impl Server {
             unknown_outcomes: Counter::default(),
             expired_keys: Counter::default(),
         }
+    }
+
+    fn exec_size(&self) -> ExecSize {
+        ExecSize::new(self.max_reply_bytes, self.limits.batch_bytes)
     }
 
     /// Returns the time at which a transaction runs. It is the cluster's time, so all servers agree on which keys have expired.

@@ -252,7 +252,7 @@ impl Transaction<'_> {
         }
         let (mut overlay, mut batch, mut database) =
             (Overlay::new(&self.overlay), Batch::new(), task.database);
-        let (mut replies, mut replied_bytes, mut changed_bytes) = (Vec::new(), 0, 0);
+        let (mut replies, mut size) = (Vec::new(), self.server.exec_size());
         for command in task.commands() {
             let context = Context {
                 scripts: Some(scripts),
@@ -266,18 +266,10 @@ impl Transaction<'_> {
                 _ => commands::execute(&command, &context, &mut batch)?,
             };
             database = command.database_after(&context);
-            replied_bytes += reply.memory_bytes();
-            changed_bytes += batch.ops()[before..]
-                .iter()
-                .map(keyspace::op_bytes)
-                .sum::<usize>();
             if task.watched.is_none() {
                 return Ok((reply, batch));
-            } else if replied_bytes > self.server.max_reply_bytes
-                || changed_bytes > self.server.limits.batch_bytes
-            {
-                let refusal = "ERR the changes or replies of the transaction are too large; nothing was done, send fewer commands at a time";
-                return Ok((Reply::error(refusal), Batch::new()));
+            } else if let Err(refusal) = size.add(&reply, &batch.ops()[before..]) {
+                return Ok((refusal, Batch::new()));
             }
             overlay.apply(&batch.ops()[before..]);
             replies.push(reply);
@@ -290,10 +282,10 @@ impl Transaction<'_> {
         let mut by_time = BTreeMap::<_, Vec<&[u8]>>::new();
         for (key, &since) in watched {
             // This read also waits for the commits below the timestamp of this transaction, and adds the key to its locks.
-            let expiry = self
-                .overlay
-                .get(key)?
-                .and_then(|head| keyspace::expiry_in(key, &head));
+            let head = self.overlay.get(key)?;
+            let expiry = head
+                .as_ref()
+                .and_then(|head| keyspace::expiry_in(key, head));
             let has_expired =
                 |at| self.now().has_passed(at) && !self.server.time_at(since).has_passed(at);
             // Garbage collection may have removed the record of an older deletion.
@@ -309,13 +301,43 @@ impl Transaction<'_> {
             {
                 return Ok(false);
             }
-            by_time.entry(since).or_default().push(key);
+            by_time
+                .entry((head.is_none(), since))
+                .or_default()
+                .push(key);
         }
-        for (since, keys) in by_time {
-            if !self.view.are_unchanged(&keys, since)? {
-                return Ok(false);
+        for ((are_absent, since), keys) in by_time {
+            if self.view.change_after(&keys, since)?.is_some() {
+                for key in keys {
+                    if !are_absent || !self.has_stayed_absent(key, since)? {
+                        return Ok(false);
+                    }
+                }
             }
         }
         Ok(true)
+    }
+
+    /// Returns true if an absent key was not written after `since`, except for the removal of a value that had already expired at that time.
+    fn has_stayed_absent(&self, key: &[u8], since: Timestamp) -> commands::Result<bool> {
+        let Some(changed) = self.view.change_after(&[key], since)? else {
+            return Ok(true);
+        };
+        let Some(before) = changed
+            .previous()
+            .filter(|_| changed <= self.view.timestamp())
+        else {
+            return Ok(false);
+        };
+        let head_at = |at| self.server.engine.view_at(at).get(key);
+        let head = head_at(since)?;
+        let expiry = head
+            .as_ref()
+            .and_then(|head| keyspace::expiry_in(key, head));
+        Ok(
+            expiry.is_some_and(|at| self.server.time_at(since).has_passed(at))
+                && head_at(before)? == head
+                && self.view.change_after(&[key], changed)?.is_none(),
+        )
     }
 }

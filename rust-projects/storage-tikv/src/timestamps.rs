@@ -1,0 +1,89 @@
+//! Gets the timestamps of all transactions through one stream of the placement driver.
+//!
+//! One request asks for the timestamps of all callers that are waiting. A caller that arrives later waits for the next request: the reply in
+//! progress may be older than a commit that this caller has already seen.
+
+use percolator::{LOGICAL_BITS, Timestamp};
+use proto::tikv::pdpb::{self as pd, pd_client::PdClient};
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+use tokio_stream::wrappers::UnboundedReceiverStream;
+use tonic::transport::Channel;
+
+use crate::cluster::{ATTEMPT, Attempt, Failure, within};
+
+/// Maximum number of timestamps in one request.
+const MAX_COUNT: usize = 1024;
+
+type Caller = oneshot::Sender<Attempt<Timestamp>>;
+
+/// The handle of a stream. The stream ends after its first failure, or when all handles are dropped.
+#[derive(Clone)]
+pub(crate) struct TimestampStream(mpsc::UnboundedSender<Caller>);
+
+impl TimestampStream {
+    /// Starts the task that sends the requests to `driver`.
+    pub(crate) fn start(driver: PdClient<Channel>, header: Option<pd::RequestHeader>) -> Self {
+        let (sender, callers) = mpsc::unbounded_channel();
+        tokio::spawn(serve(driver, header, callers));
+        Self(sender)
+    }
+
+    /// Returns a timestamp that the placement driver has issued after this call began.
+    pub(crate) async fn next(&self) -> Attempt<Timestamp> {
+        let (caller, answer) = oneshot::channel();
+        // If the stream has ended, `caller` is dropped.
+        let _ = self.0.send(caller);
+        answer.await.unwrap_or_else(|_| Err(no_timestamp()))
+    }
+}
+
+fn no_timestamp() -> Failure {
+    Failure::Temporary("the placement driver sent no timestamp".into())
+}
+
+async fn serve(
+    mut driver: PdClient<Channel>,
+    header: Option<pd::RequestHeader>,
+    mut callers: mpsc::UnboundedReceiver<Caller>,
+) {
+    let (requests, receiver) = mpsc::unbounded_channel();
+    let (mut unopened, mut replies, mut batch) = (Some(receiver), None, Vec::new());
+    while callers.recv_many(&mut batch, MAX_COUNT).await > 0 {
+        let count = batch.len() as u32;
+        // If the stream is closed, its replies contain the reason.
+        let _ = requests.send(pd::TsoRequest {
+            header,
+            count,
+            dc_location: "global".into(),
+        });
+        let exchange = async {
+            // TiKV's placement driver accepts a stream only after its first request.
+            if let Some(receiver) = unopened.take() {
+                let opened = driver.tso(UnboundedReceiverStream::new(receiver)).await?;
+                replies = Some(opened.into_inner());
+            }
+            let reply = replies.as_mut().ok_or_else(no_timestamp)?.message().await?;
+            let complete = reply.filter(|reply| reply.count == count);
+            complete
+                .and_then(|reply| reply.timestamp)
+                .ok_or_else(no_timestamp)
+        };
+        // The reply contains the last of the timestamps.
+        let last = within(Instant::now() + ATTEMPT, exchange)
+            .await
+            .map(|last| {
+                (last.physical.cast_unsigned() << LOGICAL_BITS) + last.logical.cast_unsigned()
+            });
+        for (caller, distance) in batch.drain(..).rev().zip(0..) {
+            // The caller may have given up.
+            let _ = caller.send(
+                last.clone()
+                    .map(|last| Timestamp(last.saturating_sub(distance))),
+            );
+        }
+        if last.is_err() {
+            return;
+        }
+    }
+}
