@@ -52,6 +52,9 @@ impl<'a> Script<'a> {
 
     /// Replaces the process by a new one, which gets only the disk.
     pub(super) fn restart(&mut self) -> Outcome<()> {
+        if let Some(last) = self.timeline.last_mut() {
+            *last += "\nThe server crashes, and a new process starts.";
+        }
         self.process = JsonLines::start(
             self.trial,
             &format!("server-1-after-event-{}", self.timeline.len()),

@@ -23,19 +23,18 @@ impl Timeline {
         if is_new_state {
             effects.push(format!("{} in term {}", answer.role, answer.term));
         }
-        if let Some(granted) = answer
-            .send
-            .iter()
-            .find_map(|sent| sent.message["voteGranted"].as_bool())
-        {
-            effects.push(if granted { "votes for it" } else { "refuses" }.into());
-        }
-        if answer
-            .send
-            .iter()
-            .any(|sent| sent.message["success"] == false)
-        {
-            effects.push("refuses".into());
+        for sent in &answer.send {
+            let message = &sent.message;
+            match message["type"].as_str() {
+                Some("RequestVoteReply") if message["voteGranted"] == true => {
+                    effects.push("votes for it".into())
+                }
+                Some("RequestVoteReply") => effects.push("refuses".into()),
+                Some("AppendEntriesReply") if message["success"] == false => {
+                    effects.push("refuses".into())
+                }
+                _ => {}
+            }
         }
         for (verb, is_null) in [("writes", false), ("removes", true)] {
             let changes = answer
@@ -115,7 +114,11 @@ fn describe_message(from: &Value, message: &Value) -> String {
         message["type"].as_str().unwrap_or("message")
     );
     for (name, value) in message.as_object().into_iter().flatten() {
+        // A program with one type for all messages prints these fields in every message.
+        let is_unused = (name == "voteGranted" && message["type"] != "RequestVoteReply")
+            || (name == "success" && message["type"] != "AppendEntriesReply");
         match value {
+            _ if is_unused => {}
             Value::Array(items) => text += &format!(" {name}=[{}]", items.len()),
             Value::Number(_) | Value::Bool(_) => text += &format!(" {name}={value}"),
             _ => {}
