@@ -262,7 +262,7 @@ impl<'a> Cluster<'a> {
             self.now = at.as_millis() as u64;
             match due {
                 Due::Wake(id) if self.server(id).wake == Some(self.now) => {
-                    self.deliver(id, json!({"event": "wake"}))?
+                    self.deliver(id, json!({"event": "wake"}))?;
                 }
                 Due::Wake(_) => {}
                 Due::Event(id, event) => self.deliver(id, event)?,

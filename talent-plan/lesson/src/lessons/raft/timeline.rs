@@ -27,11 +27,11 @@ impl Timeline {
             let message = &sent.message;
             match message["type"].as_str() {
                 Some("RequestVoteReply") if message["voteGranted"] == true => {
-                    effects.push("votes for it".into())
+                    effects.push("votes for it".into());
                 }
                 Some("RequestVoteReply") => effects.push("refuses".into()),
                 Some("AppendEntriesReply") if message["success"] == false => {
-                    effects.push("refuses".into())
+                    effects.push("refuses".into());
                 }
                 _ => {}
             }
