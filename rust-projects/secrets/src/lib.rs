@@ -7,12 +7,13 @@
 //! Limits: memory is neither locked nor erased, and a file that changes while the program runs is not read again.
 
 use std::fmt;
-use std::fs::{File, OpenOptions};
+use std::fs::{self, File, OpenOptions};
+use std::hash::{BuildHasher, RandomState};
 use std::io::{self, Read, Write};
 use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
-use rustix::fs::{StatVfsMountFlags, fstatvfs};
+use rustix::fs::{CWD, RenameFlags, StatVfsMountFlags, fstatvfs, renameat_with};
 use subtle::ConstantTimeEq;
 
 /// Maximum length of a secret in bytes. A comparison always covers this number of bytes, so that its time does not
@@ -113,37 +114,50 @@ fn is_in_private_directory(path: &Path) -> bool {
 
 /// Writes and syncs a new file that only its owner can access. Leaves no file if that fails.
 ///
+/// The file gets its name only when its content is on the disk. A process that is killed before can leave a file `NUMBER.unfinished` in
+/// the same directory, which may be removed.
+///
 /// # Errors
 /// [`SecretError::Exists`]; [`SecretError::Write`].
 pub fn write_new(path: &Path, bytes: &[u8]) -> Result<(), SecretError> {
-    let write = || {
-        let mut options = OpenOptions::new();
-        let mut file = options
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(path)?;
-        let directory = path
-            .parent()
-            .filter(|parent| !parent.as_os_str().is_empty());
-        let written = refuse_ignored_mode(&file)
-            .and_then(|()| file.write_all(bytes))
-            .and_then(|()| file.sync_all())
-            // Sync the directory too: otherwise a power cut can remove the new file.
-            .and_then(|()| File::open(directory.unwrap_or(Path::new(".")))?.sync_all());
-        if written.is_err() {
-            // An incomplete file would block the next attempt.
-            let _ = std::fs::remove_file(path);
-        }
-        written
-    };
-    write().map_err(|source| match source.kind() {
+    if path.symlink_metadata().is_ok() {
+        return Err(SecretError::Exists(path.to_owned()));
+    }
+    // A process id would not be unique among threads and containers.
+    let number = RandomState::new().hash_one(path);
+    let unfinished = path.with_file_name(format!("{number:016x}.unfinished"));
+    let named = write_synced(&unfinished, bytes).and_then(|()| add_name(&unfinished, path));
+    let _ = fs::remove_file(&unfinished);
+    let synced = named.and_then(|()| sync_name(path).inspect_err(|_| drop(fs::remove_file(path))));
+    synced.map_err(|source| match source.kind() {
         io::ErrorKind::AlreadyExists => SecretError::Exists(path.to_owned()),
         _ => SecretError::Write {
             path: path.to_owned(),
             source,
         },
     })
+}
+
+/// Syncs the directory that contains `path`, so that a power cut cannot remove the file.
+///
+/// # Errors
+/// The directory cannot be opened or synced.
+pub fn sync_name(path: &Path) -> io::Result<()> {
+    File::open(path.with_file_name("."))?.sync_all()
+}
+
+fn write_synced(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(0o600);
+    let mut file = options.open(path)?;
+    refuse_ignored_mode(&file)?;
+    file.write_all(bytes)?;
+    file.sync_all()
+}
+
+/// Gives the file `from` the name `to`, unless that name exists. The old name may remain: NFS cannot rename in this way, and needs a link.
+fn add_name(from: &Path, to: &Path) -> io::Result<()> {
+    renameat_with(CWD, from, CWD, to, RenameFlags::NOREPLACE).or_else(|_| fs::hard_link(from, to))
 }
 
 /// Fails if other users can access a file that was created with mode 0600, as on FAT and on some shared folders.
@@ -217,8 +231,6 @@ impl fmt::Debug for Secret {
 
 #[cfg(test)]
 mod tests {
-    use std::fs;
-
     use super::*;
 
     fn file(text: &str, mode: u32) -> tempfile::NamedTempFile {
@@ -294,7 +306,12 @@ mod tests {
         assert_eq!(mode & 0o777, 0o600);
         let again = write_new(&path, b"other");
         assert!(matches!(again, Err(SecretError::Exists(_))), "{again:?}");
+        // Another process may create the file after the first check.
+        let late = file("other", 0o600);
+        let renamed = add_name(late.path(), &path).unwrap_err();
+        assert_eq!(renamed.kind(), io::ErrorKind::AlreadyExists);
         assert_eq!(read_private(&path).unwrap(), b"secret");
+        assert_eq!(fs::read_dir(&folder).unwrap().count(), 1);
     }
 
     #[test]

@@ -59,6 +59,8 @@ pub fn read_secret_text(path: &Path) -> Result<Zeroizing<String>> {
     }
     refuse_foreign_path(path)?;
     let bytes = Zeroizing::new(secrets::read_private(path)?);
+    // The command that wrote the file may have been killed before this step. A pipe or a read-only directory cannot be synced.
+    let _ = secrets::sync_name(path);
     let text =
         std::str::from_utf8(&bytes).map_err(|_| Error::file(path)("not a text file (UTF-8)"))?;
     Ok(Zeroizing::new(text.to_owned()))
@@ -272,7 +274,7 @@ pub(crate) fn rename(from: &Path, to: &Path) -> Result<()> {
     let rename = || {
         File::open(from)?.sync_all()?;
         fs::rename(from, to)?;
-        File::open(to.with_file_name("."))?.sync_all()
+        secrets::sync_name(to)
     };
     rename().map_err(Error::file(to))
 }
