@@ -75,11 +75,11 @@ contract Vote {
     }
 
     event Created(Setup setup);
-    event Joined(uint8 number, uint256[2][] coefficients, uint256[] encryptedShares, uint256[2] signature, bytes proof);
+    event Joined(uint8 number, uint256[2][] coefficients, uint256[] encryptedShares, uint256[2] signature, uint256[8] proof);
     event Opened(uint256 end);
-    event Cast(uint256 nullifier, uint256[8] ciphertexts, bytes proof);
+    event Cast(uint256 nullifier, uint256[8] ciphertexts, uint256[8] proof);
     event Closed();
-    event Shared(uint8 number, uint256[4] points, bytes proof);
+    event Shared(uint8 number, uint256[4] points, uint256[8] proof);
     event Result(uint256[] counts);
 
     IVerifier public immutable ballotVerifier;
@@ -139,7 +139,7 @@ contract Vote {
     /// Adds a trustee's polynomial. The proof shows that the trustee knows the first coefficient. Without it, the last trustee could
     /// choose a point that cancels the keys of the others. The contract only publishes the signature: voters and trustees check it.
     function join(
-        bytes calldata proof,
+        uint256[8] calldata proof,
         uint256 commitment,
         uint256[2][] calldata own,
         uint256[] memory encryptedShares,
@@ -161,7 +161,7 @@ contract Vote {
             words[1 + i] = words[7 + i] = words[9 + i] = own[0][i];
             words[3 + i] = words[5 + i] = i == 0 ? BabyJubjub.GX : BabyJubjub.GY;
         }
-        Payload.verify(trusteeVerifier, proof, commitment, words);
+        verify(trusteeVerifier, proof, commitment, words);
     }
 
     /// Confirms that the sender has received a correct key share from each trustee. The last confirmation opens the vote.
@@ -183,7 +183,7 @@ contract Vote {
     }
 
     /// Adds a ballot to the totals. Any account may send it.
-    function cast(bytes calldata proof, uint256 commitment, uint256 nullifier, uint256[8] calldata ciphertexts) external {
+    function cast(uint256[8] calldata proof, uint256 commitment, uint256 nullifier, uint256[8] calldata ciphertexts) external {
         if (block.timestamp >= end) revert NotOpen();
         if (hasVoted[nullifier]) revert AlreadyVoted();
         if (++ballots > voters) revert TooManyBallots();
@@ -202,7 +202,7 @@ contract Vote {
             calldatacopy(add(words, 256), ciphertexts, 256)
         }
         // The proof also shows that the points are on the curve.
-        Payload.verify(ballotVerifier, proof, commitment, words);
+        verify(ballotVerifier, proof, commitment, words);
         addToTotals(ciphertexts);
     }
 
@@ -217,13 +217,17 @@ contract Vote {
 
     /// Publishes a trustee's share of the decryption. `values` are the trustee's public key, the points A of both totals, and the
     /// trustee's key times each A. Comparing them with hashes costs less gas than reading them from storage.
-    function share(bytes calldata proof, uint256 commitment, uint256[10] calldata values) external {
-        uint256[] memory words = new uint256[](11);
+    function share(uint256[8] calldata proof, uint256 commitment, uint256[10] calldata values) external {
+        uint256[] memory words;
         bytes32 keyHash;
         bytes32 totalsHash;
         bytes32 shareHash;
         uint256[4] calldata points;
         assembly ("memory-safe") {
+            // This is new uint256[](11), without the cost of clearing the words.
+            words := mload(0x40)
+            mstore(words, 11)
+            mstore(0x40, add(words, 384))
             let first := add(words, 64)
             calldatacopy(first, values, 320)
             keyHash := keccak256(first, 64)
@@ -236,7 +240,7 @@ contract Vote {
         if (bytes30(keyHash) != confirmedKey) revert WrongKey();
         words[0] = contextOf(number, Step.Shared);
         emit Shared(number, points, proof);
-        Payload.verify(trusteeVerifier, proof, commitment, words);
+        verify(trusteeVerifier, proof, commitment, words);
     }
 
     /// Checks the number of votes for each option, and publishes it. The sender finds these numbers by a search.
@@ -266,8 +270,25 @@ contract Vote {
     }
 
     /// Returns the number that makes all proofs invalid in every other vote.
-    function scope() public view returns (uint256) {
-        return uint256(keccak256(abi.encode(block.chainid, address(this), subject))) % GROUP_ORDER;
+    function scope() public view returns (uint256 value) {
+        bytes32 hash = subject;
+        assembly ("memory-safe") {
+            let data := mload(0x40)
+            mstore(data, chainid())
+            mstore(add(data, 32), address())
+            mstore(add(data, 64), hash)
+            value := mod(keccak256(data, 96), GROUP_ORDER)
+        }
+    }
+
+    /// A Groth16 proof has eight words. As `bytes`, it would cost more gas in each call and event.
+    function verify(IVerifier verifier, uint256[8] calldata proof, uint256 commitment, uint256[] memory words) private view {
+        bytes calldata encoded;
+        assembly ("memory-safe") {
+            encoded.offset := proof
+            encoded.length := 256
+        }
+        Payload.verify(verifier, encoded, commitment, words);
     }
 
     function contextOf(uint8 number, Step step) private view returns (uint256) {
@@ -278,7 +299,9 @@ contract Vote {
     function advance(Step step, bytes32 digest) private returns (uint8 number, bytes30 previous) {
         Trustee storage trustee = trustees[msg.sender];
         (number, previous) = (trustee.number, trustee.digest);
-        if (uint256(trustee.step) + 1 != uint256(step)) revert NotTrusteesTurn();
+        unchecked {
+            if (uint256(trustee.step) + 1 != uint256(step)) revert NotTrusteesTurn();
+        }
         (trustee.step, trustee.digest) = (step, bytes30(digest));
     }
 

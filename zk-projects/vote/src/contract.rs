@@ -1,9 +1,11 @@
 //! The calls of `Vote.sol`, and the record that its events contain.
 
-use alloy_primitives::{Address, Bytes, U256, keccak256};
+use alloy_primitives::{Address, U256, keccak256};
 use alloy_sol_types::SolValue;
 use ark_bn254::Fr;
 use proof::payload::Payload;
+use proof::solidity::proof_words;
+use proof::verify::Proof;
 use smart_contracts::abi::Vote;
 use smart_contracts::chain::Chain;
 use smart_contracts::words::{number, word};
@@ -102,7 +104,7 @@ fn dealing(event: Vote::Joined) -> Proved<Dealing> {
     };
     Proved {
         values,
-        proof: event.proof.into(),
+        proof: event.proof.abi_encode(),
     }
 }
 
@@ -113,7 +115,7 @@ fn ballot(event: Vote::Cast) -> Proved<Cast> {
     };
     Proved {
         values,
-        proof: event.proof.into(),
+        proof: event.proof.abi_encode(),
     }
 }
 
@@ -125,7 +127,7 @@ fn share(event: Vote::Shared) -> Proved<Share> {
     };
     Proved {
         values,
-        proof: event.proof.into(),
+        proof: event.proof.abi_encode(),
     }
 }
 
@@ -137,9 +139,9 @@ pub fn account_of(encryption_key: [Fr; 2]) -> Address {
 
 /// Returns the call with which a trustee joins.
 #[must_use]
-pub fn join_call(dealing: &Dealing, public: Payload, proof: Bytes) -> Vote::joinCall {
+pub fn join_call(dealing: &Dealing, public: Payload, proof: &Proof) -> Vote::joinCall {
     Vote::joinCall {
-        proof,
+        proof: proof_words(proof).map(U256::from_be_bytes),
         commitment: word(public.commitment),
         own: dealing
             .coefficients
@@ -153,9 +155,9 @@ pub fn join_call(dealing: &Dealing, public: Payload, proof: Bytes) -> Vote::join
 
 /// Returns the call that casts a ballot.
 #[must_use]
-pub fn cast_call(private: &ballot::Private, proof: Bytes) -> Vote::castCall {
+pub fn cast_call(private: &ballot::Private, proof: &Proof) -> Vote::castCall {
     Vote::castCall {
-        proof,
+        proof: proof_words(proof).map(U256::from_be_bytes),
         commitment: word(private.public().commitment),
         nullifier: word(private.nullifier()),
         ciphertexts: private.ciphertexts().map(word),
@@ -164,10 +166,10 @@ pub fn cast_call(private: &ballot::Private, proof: Bytes) -> Vote::castCall {
 
 /// Returns the call that publishes a trustee's share of the decryption.
 #[must_use]
-pub fn share_call(private: &decryption::Private, proof: Bytes) -> Vote::shareCall {
+pub fn share_call(private: &decryption::Private, proof: &Proof) -> Vote::shareCall {
     let words = private.words();
     Vote::shareCall {
-        proof,
+        proof: proof_words(proof).map(U256::from_be_bytes),
         commitment: word(Payload::of(&words).commitment),
         values: std::array::from_fn(|index| word(words[1 + index])),
     }

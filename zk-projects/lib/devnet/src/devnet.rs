@@ -20,6 +20,7 @@ use ark_std::rand::RngCore;
 use ark_std::rand::rngs::OsRng;
 use program::{CheckedKeyCache, Circuit, KeyDirectory, KeyDirectoryError};
 use proof::circuit::R1csCircuit;
+use proof::key::VerifyingKey;
 use smart_contracts::abi::Verifier;
 use smart_contracts::chain::{Block, CallError, Chain, ChainFileError, Receipt};
 use smart_contracts::contracts::{Artifact, CREATOR, describe_revert};
@@ -44,6 +45,7 @@ const LOCK_WAIT: Duration = Duration::from_secs(3);
 /// A local EVM with deployed contracts, and the applications' data, in one directory.
 pub struct Devnet {
     directory: PathBuf,
+    reader: DevnetReader,
     chain: Chain,
     checked_keys: CheckedKeyCache,
     stores: Stores,
@@ -80,10 +82,11 @@ impl Devnet {
             }
             new_chain().save(directory)?;
         }
-        let reader = DevnetReader::new(directory);
+        let reader = DevnetReader::new(directory)?;
         Ok(Self {
             chain: reader.chain()?,
-            directory: reader.directory,
+            directory: directory.to_owned(),
+            reader,
             checked_keys,
             stores: Stores::new(directory, store),
             artifacts: Vec::new(),
@@ -120,7 +123,7 @@ impl Devnet {
     /// Returns a reader of this devnet's files.
     #[must_use]
     pub fn reader(&self) -> DevnetReader {
-        DevnetReader::new(&self.directory)
+        self.reader.clone()
     }
 
     /// Moves the chain's clock forward by `seconds`, for a demo. The clock never moves back.
@@ -322,11 +325,33 @@ impl Devnet {
         let Some(address) = self.chain.named(&name) else {
             return self.deploy(&name, &verifier::creation_code(key, loaded.origin)?, &[]);
         };
+        self.check_verifier::<S>(address, key).map(|()| address)
+    }
+
+    /// Checks that the proving key of the deployed verifier of `S` is intact. Call it before a step that only a later proof can complete,
+    /// such as a deposit. It is much faster than [`Self::load_prover`], because it does not build the circuit.
+    ///
+    /// # Errors
+    ///
+    /// If the key is missing, damaged or replaced.
+    pub fn check_key<S: R1csCircuit>(&self) -> Result<()> {
+        let loaded = KeyDirectory::new(self.keys_path::<S>()).load_verifier(None);
+        match (self.chain.named(&verifier_name::<S>()), loaded) {
+            (Some(address), Ok((verifier, manifest)))
+                if self.reader.read_zkey::<S>(&manifest).is_ok() =>
+            {
+                self.check_verifier::<S>(address, verifier.key())
+            }
+            _ => Err(self.wrong_key::<S>()),
+        }
+    }
+
+    fn check_verifier<S: R1csCircuit>(&self, address: Address, key: &VerifyingKey) -> Result<()> {
         let deployed = self
             .chain
             .view(OPERATOR, address, &Verifier::keyHashCall {})?;
         match deployed == proof::solidity::key_hash(key)? {
-            true => Ok(address),
+            true => Ok(()),
             false => Err(self.wrong_key::<S>()),
         }
     }

@@ -1,12 +1,12 @@
 //! Reading a devnet while other commands change it.
 
-use std::fs;
+use std::fs::{self, File};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use alloy_primitives::Address;
-use program::{Circuit, KeyDirectory};
+use program::{Circuit, KeyDirectory, Manifest};
 use proof::circuit::R1csCircuit;
 use proof::digest::Digest;
 use proof::verify::Verifier;
@@ -19,19 +19,24 @@ use crate::{Error, Result, created_from, files, now, verifier_name};
 type FileVersion = (u64, u64, i64, i64);
 
 /// Access to the files of a devnet without its lock, for servers. Commands replace each file atomically, so a reader sees whole files.
+///
+/// A reader refuses a directory that was replaced after its start, because another user may have created the new one.
 #[derive(Debug, Clone)]
 pub struct DevnetReader {
-    pub(crate) directory: PathBuf,
+    directory: PathBuf,
+    /// The directory whose owner was checked. While it is open, no new directory gets its inode.
+    opened: Arc<File>,
     /// The last chain of [`Self::with_chain`], and the version of its file.
     cached: Arc<Mutex<Option<(FileVersion, Chain)>>>,
 }
 
 impl DevnetReader {
-    pub(crate) fn new(directory: &Path) -> Self {
-        Self {
+    pub(crate) fn new(directory: &Path) -> Result<Self> {
+        Ok(Self {
             directory: directory.to_owned(),
+            opened: Arc::new(File::open(directory).map_err(Error::file(directory))?),
             cached: Arc::default(),
-        }
+        })
     }
 
     pub(crate) fn open(directory: &Path) -> Result<Self> {
@@ -43,7 +48,26 @@ impl DevnetReader {
         files::create_private_directory(directory)?;
         files::entry(directory, "chain.json")?;
         files::entry(directory, KEYS)?;
-        Ok(Self::new(directory))
+        Self::new(directory)
+    }
+
+    /// Checks that the path still leads to the directory with which this reader has started.
+    ///
+    /// # Errors
+    ///
+    /// If the directory was removed or replaced.
+    pub fn check_directory(&self) -> Result<()> {
+        let id = |found: fs::Metadata| (found.dev(), found.ino());
+        let opened = self
+            .opened
+            .metadata()
+            .map_err(Error::file(&self.directory))?;
+        match self.directory.metadata().map(id).ok() == Some(id(opened)) {
+            true => Ok(()),
+            false => Err(Error::file(&self.directory)(
+                "the directory was removed or replaced while this command was running: start the command again",
+            )),
+        }
     }
 
     /// Reads the current chain. Its next block has the current time.
@@ -52,7 +76,10 @@ impl DevnetReader {
     ///
     /// If the chain cannot be read.
     pub fn chain(&self) -> Result<Chain> {
-        let mut chain = Chain::load(&self.directory)?;
+        let loaded = Chain::load(&self.directory);
+        // Check after reading, because the directory could be replaced between a check and the read.
+        self.check_directory()?;
+        let mut chain = loaded?;
         chain.set_block(Block {
             number: chain.block().number + 1,
             timestamp: now().max(chain.block().timestamp),
@@ -66,6 +93,7 @@ impl DevnetReader {
     ///
     /// If the chain cannot be read, or `work` fails.
     pub fn with_chain<T>(&self, work: impl FnOnce(&Chain) -> Result<T>) -> Result<T> {
+        self.check_directory()?;
         let path = self.directory.join("chain.json");
         let file = path.metadata().map_err(Error::file(&path))?;
         let version = (file.ino(), file.len(), file.ctime(), file.ctime_nsec());
@@ -84,7 +112,9 @@ impl DevnetReader {
     /// If the file cannot be read.
     pub fn file(&self, folder: &str, name: &str) -> Result<Vec<u8>> {
         let path = files::entry(&self.directory.join(folder), name)?;
-        fs::read(&path).map_err(Error::file(&path))
+        let read = fs::read(&path);
+        self.check_directory()?;
+        read.map_err(Error::file(&path))
     }
 
     /// Returns the path of the key directory `name`, which may not exist.
@@ -123,10 +153,15 @@ impl DevnetReader {
         let manifest = self
             .keys::<S>()
             .load_manifest(Some(&Circuit::of_statement::<S>()?))?;
+        Ok((self.read_zkey::<S>(&manifest)?, manifest.zkey.to_string()))
+    }
+
+    /// Reads the `.zkey` file of the statement `S`, and compares it with the digest in its manifest.
+    pub(crate) fn read_zkey<S: R1csCircuit>(&self, manifest: &Manifest) -> Result<Vec<u8>> {
         let path = self.keys::<S>().zkey_path(S::NAME);
         let bytes = fs::read(&path).map_err(Error::file(&path))?;
         match Digest::of(&bytes) == manifest.zkey {
-            true => Ok((bytes, manifest.zkey.to_string())),
+            true => Ok(bytes),
             false => Err(Error::file(&path)(
                 "the file is damaged: restore it from a backup",
             )),
@@ -135,5 +170,40 @@ impl DevnetReader {
 
     fn keys<S: R1csCircuit>(&self) -> KeyDirectory {
         KeyDirectory::new(self.keys_path(S::NAME))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use program::CheckedKeyCache;
+
+    use super::*;
+    use crate::Devnet;
+
+    #[test]
+    fn directory_that_was_created_again_is_refused() {
+        let top = tempfile::tempdir().unwrap();
+        let path = top.path().join("devnet");
+        let create = || {
+            let devnet = Devnet::open(&path, CheckedKeyCache::disabled(), None).unwrap();
+            devnet.write_file("folder", "file", b"content").unwrap();
+            devnet.reader()
+        };
+        let read = |reader: &DevnetReader| {
+            [
+                reader.chain().map(drop),
+                reader.with_chain(|_| Ok(())),
+                reader.file("folder", "file").map(drop),
+            ]
+        };
+        let readers = [create(), DevnetReader::open(&path).unwrap()];
+        create();
+        assert!(readers.iter().flat_map(read).all(|outcome| outcome.is_ok()));
+        fs::remove_dir_all(&path).unwrap();
+        create();
+        for outcome in readers.iter().flat_map(read) {
+            let error = outcome.unwrap_err().to_string();
+            assert!(error.contains("start the command again"), "{error}");
+        }
     }
 }

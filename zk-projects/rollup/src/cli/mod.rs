@@ -137,6 +137,7 @@ impl Application for App {
             } => place.run(checked_keys, |devnet| open(devnet, batch_size, exit_delay)),
             Command::Deposit { user, amount } => user.place.run(checked_keys, |devnet| {
                 let ledger = ledger(devnet)?;
+                BatchProver::check(devnet, ledger.batch_size)?;
                 // Save the seed before the ether leaves.
                 if !user
                     .wallet

@@ -41,6 +41,14 @@ impl BatchProver {
         }
     }
 
+    /// Checks the key without loading it.
+    pub(super) fn check(devnet: &Devnet, batch_size: usize) -> Result<()> {
+        match batch_size {
+            2 => devnet.check_key::<Batch<2>>(),
+            _ => devnet.check_key::<Batch<16>>(),
+        }
+    }
+
     pub(super) fn verifier(&self, devnet: &mut Devnet) -> Result<Address> {
         match self {
             Self::Two(prover) => devnet.verifier(prover),
@@ -102,22 +110,33 @@ pub(super) fn operate(
     };
     let mut batches = 0;
     loop {
-        match operator.work() {
-            Ok(true) => {
-                batches += 1;
-                std::thread::sleep(operator.locked_for.saturating_sub(PAUSE));
-            }
+        // A new directory has another rollup, for which the loaded key does not fit.
+        reader.check_directory()?;
+        let outcome = operator.work();
+        let pause = pause_after(&outcome, operator.locked_for);
+        match outcome {
+            Ok(true) => batches += 1,
             Ok(false) if once => return Report::new(&Done { batches }),
-            Ok(false) => std::thread::sleep(PAUSE.max(operator.locked_for)),
+            Ok(false) => {}
             Err(error) if once => return Err(error),
             Err(error) => {
                 if let Ok(chain) = reader.chain() {
                     refuse_frozen(&Ledger::read(&chain, first.contract)?)?;
                 }
                 print_to_stderr(format_args!("The operator will try again: {error}"));
-                std::thread::sleep(PAUSE_AFTER_ERROR.max(operator.locked_for));
             }
         }
+        std::thread::sleep(pause);
+    }
+}
+
+/// Returns the time for which the operator leaves the directory to the users, after an outcome of [`Operator::work`].
+fn pause_after(outcome: &Result<bool>, locked_for: Duration) -> Duration {
+    match outcome {
+        // The directory was also free during the proof.
+        Ok(true) => locked_for.saturating_sub(PAUSE),
+        Ok(false) => PAUSE.max(locked_for),
+        Err(_) => PAUSE_AFTER_ERROR.max(locked_for),
     }
 }
 
@@ -206,4 +225,22 @@ pub(super) fn submit(
 ) -> Result<u64> {
     let call = ledger.submit_call(batch, proof_argument(&timed.proof));
     Ok(devnet.call(OPERATOR, ledger.contract, &call)?.gas)
+}
+
+#[cfg(test)]
+mod tests {
+    use devnet::Error;
+
+    use super::*;
+
+    #[test]
+    fn operator_pauses_for_as_long_as_a_slow_store_took() {
+        let pauses = |locked_ms| {
+            let outcomes = [Ok(true), Ok(false), Err(Error::new("the store failed"))];
+            outcomes
+                .map(|outcome| pause_after(&outcome, Duration::from_millis(locked_ms)).as_millis())
+        };
+        assert_eq!(pauses(20), [0, 500, 10_000]);
+        assert_eq!(pauses(30_000), [29_500, 30_000, 30_000]);
+    }
 }

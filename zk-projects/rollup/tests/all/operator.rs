@@ -76,6 +76,22 @@ fn plan_gives_up_on_a_slow_store() {
 }
 
 #[test]
+fn long_keys_are_read_and_deleted_in_limited_portions() {
+    let (scene, engine) = (Scene::funded(), MemoryEngine::new());
+    let ledger = scene.ledger();
+    // These keys have 24 MB, and come before those of all transfers.
+    let prefix = format!("rollup/{}/pending/\0\0", ledger.domain);
+    for number in 0..600 {
+        let key = format!("{prefix}{number:40000}");
+        engine.put(key.as_bytes(), b"").unwrap();
+    }
+    let store = Store::new(engine, &ledger);
+    store.add(&sign(&scene, 1, 2, 0)).unwrap();
+    assert_eq!(planned(&store.plan(&ledger).unwrap()), []);
+    assert_eq!(planned(&store.plan(&ledger).unwrap()), [(1, 2)]);
+}
+
+#[test]
 fn exit_is_needed_from_each_credit_to_the_next_forced_exit() {
     let mut scene = Scene::funded();
     let needs_exit =

@@ -15,8 +15,9 @@ use proof::verify::Verifier;
 use smart_contracts::abi::Vote;
 use smart_contracts::chain::Chain;
 use smart_contracts::contracts::VOTE;
-use smart_contracts::words::{number, proof_argument, word};
+use smart_contracts::words::{number, word};
 
+use super::texts;
 use crate::ballot::{self, TREE};
 use crate::contract::{Published, account_of, cast_call, join_call, share_call};
 use crate::decryption::{self, Step};
@@ -84,10 +85,9 @@ pub(super) fn check_genuine(
         .encryptionKeys
         .iter()
         .map(|key| account_of(key.map(number)));
-    let mut texts = setup.options.iter().chain([&setup.question]);
     if created.is_some()
         && accounts.eq(setup.trustees.iter().copied())
-        && !texts.any(|text| text.contains(char::is_control))
+        && texts::check(&setup.question, &setup.options).is_ok()
     {
         return Ok(());
     }
@@ -190,7 +190,7 @@ impl<'d> Election<'d> {
             let (dealing, private) = key.deal(&self.published.record.committee())?;
             let public = Payload::of(&private.words());
             let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
-            let call = join_call(&dealing, public, proof_argument(&timed.proof));
+            let call = join_call(&dealing, public, &timed.proof);
             self.send(account_of(key.encryption_key()), &call)?;
         }
         Ok(())
@@ -251,11 +251,13 @@ impl<'d> Election<'d> {
         ballot: &ballot::Private,
     ) -> Result<(Vote::castCall, TimedProof)> {
         let timed = self.ballot_prover()?.prove(&ballot.public(), ballot)?;
-        Ok((cast_call(ballot, proof_argument(&timed.proof)), timed))
+        Ok((cast_call(ballot, &timed.proof), timed))
     }
 
     /// Sends a ballot, and returns the gas. All ballots come from the same account, which therefore does not show the voter.
     pub(super) fn cast(&mut self, call: &Vote::castCall) -> Result<u64> {
+        // Without this key, the trustees could not decrypt the total.
+        self.devnet.check_key::<Decryption>()?;
         let gas = self
             .devnet
             .submit(OPERATOR, self.address, U256::ZERO, call)?
@@ -303,7 +305,7 @@ impl<'d> Election<'d> {
             decryption::Private::new(context, self.published.record.totals()?[0], *secret);
         let public = Payload::of(&private.words());
         let timed = prover(self.devnet, &mut self.trustee_prover)?.prove(&public, &private)?;
-        let call = share_call(&private, proof_argument(&timed.proof));
+        let call = share_call(&private, &timed.proof);
         self.send(account_of(key.encryption_key()), &call).map(Some)
     }
 

@@ -5,6 +5,7 @@ mod election;
 mod memory;
 mod open;
 mod page;
+mod texts;
 
 use std::fmt;
 use std::io::Write;
@@ -250,6 +251,8 @@ fn cast(vote: &VoteArgs, voter: &Identity, checked_keys: CheckedKeyCache) -> Res
     print_to_stderr(status.to_string().trim_end());
     let choice = choose(&published.record)?;
     vote.run(checked_keys, |election| {
+        // A new directory may have a vote with the same name and other options.
+        reader.check_directory()?;
         let ballot = election.ballot(voter, choice)?;
         let (call, _) = election.prove(&ballot)?;
         Report::new(&Receipt {

@@ -18,7 +18,7 @@ use serde::Serialize;
 use smart_contracts::abi::Vote;
 
 use super::election::{self, Election, Plan};
-use super::{Status, VoteArgs};
+use super::{Status, VoteArgs, texts};
 use crate::ballot::max_voters;
 use crate::contract::account_of;
 use crate::record::Record;
@@ -32,10 +32,10 @@ pub(super) struct Open {
     #[command(flatten)]
     vote: VoteArgs,
     /// The question
-    #[arg(long, value_name = "TEXT", value_parser = parse_text)]
+    #[arg(long, value_name = "TEXT")]
     question: String,
     /// An answer; repeat it for each one. 9 options allow 4,095 voters, 7 allow 65,535, and 5 allow 1,048,576
-    #[arg(long = "option", value_name = "TEXT", required = true, value_parser = parse_text)]
+    #[arg(long = "option", value_name = "TEXT", required = true)]
     options: Vec<String>,
     /// File with the voters' leaves from `zk-prove merkle new-identity`, one on each line
     #[arg(long, value_name = "FILE")]
@@ -52,14 +52,6 @@ pub(super) struct Open {
     /// Duration of the vote, such as 20m or 3d
     #[arg(long, value_name = "DURATION", value_parser = parse_duration)]
     until: u32,
-}
-
-fn parse_text(text: &str) -> std::result::Result<String, &'static str> {
-    let text = text.trim();
-    match (1..=500).contains(&text.len()) && !text.contains(char::is_control) {
-        true => Ok(text.to_owned()),
-        false => Err("expected one line of 1 to 500 bytes"),
-    }
 }
 
 impl Open {
@@ -107,16 +99,11 @@ impl Open {
 
     /// Checks that the arguments fit together.
     fn check(&self, leaves: &[Fr], trustees: usize) -> Result<()> {
+        texts::check(&self.question, &self.options)?;
         let different: BTreeSet<&Fr> = leaves.iter().filter(|leaf| **leaf != Fr::ZERO).collect();
-        let names: BTreeSet<String> = self
-            .options
-            .iter()
-            .map(|name| name.to_lowercase())
-            .collect();
         let (options, voters) = (self.options.len(), leaves.len());
         let problem = match max_voters(options) {
             None => "a vote needs 2 to 9 options".to_owned(),
-            _ if names.len() != options => "two options have the same name".to_owned(),
             _ if usize::from(self.threshold) > trustees => {
                 "--threshold is larger than the number of trustees".to_owned()
             }

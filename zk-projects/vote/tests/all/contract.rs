@@ -16,6 +16,7 @@ use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts::VOTE;
 use smart_contracts::words::{number, word};
 use statement_suite::contract::{ALICE, ContractFixture, assert_gas, is_rejected};
+use statement_suite::prove;
 use vote::contract::{Published, account_of, cast_call, join_call, share_call};
 use vote::decryption::Step;
 use vote::record::{AuditError, Record};
@@ -114,7 +115,11 @@ impl Story {
         let joins = Vec::from_iter(keys.iter().zip(&trustees).map(|(key, account)| {
             let (dealing, private) = key.deal(&committee).unwrap();
             let public = Payload::of(&private.words());
-            let call = join_call(&dealing, public, TRUSTEE.prove(&public, &private));
+            let call = join_call(
+                &dealing,
+                public,
+                &prove::<Decryption>(TRUSTEE.prover(), &public, &private),
+            );
             scene.send(*account, &call).unwrap();
             call
         }));
@@ -135,7 +140,10 @@ impl Story {
                 choice,
                 random,
             );
-            let call = cast_call(&private, BALLOT.prove(&private.public(), &private));
+            let call = cast_call(
+                &private,
+                &prove::<Ballot>(BALLOT.prover(), &private.public(), &private),
+            );
             scene.send(ALICE, &call).unwrap();
             call
         }));
@@ -155,7 +163,11 @@ impl Story {
                 );
                 let call = share_call(
                     &private,
-                    TRUSTEE.prove(&Payload::of(&private.words()), &private),
+                    &prove::<Decryption>(
+                        TRUSTEE.prover(),
+                        &Payload::of(&private.words()),
+                        &private,
+                    ),
                 );
                 scene.send(*account, &call).unwrap();
                 call
@@ -256,7 +268,7 @@ fn ballot_counts_once_and_only_as_it_was_proved() {
         ..second.clone()
     };
     assert!(is_rejected(scene.send(ALICE, &copy)));
-    assert_gas(scene.send(ALICE, first).unwrap(), 327_200);
+    assert_gas(scene.send(ALICE, first).unwrap(), 326_100);
     assert_reverts(scene.send(ALICE, first), &Vote::AlreadyVoted);
 }
 
@@ -338,7 +350,7 @@ fn share_is_accepted_only_as_it_was_proved() {
         }
     }
     assert_reverts(scene.send(STORY.trustees[1], honest), &Vote::WrongKey);
-    assert_gas(scene.send(first, honest).unwrap(), 251_100);
+    assert_gas(scene.send(first, honest).unwrap(), 249_900);
 }
 
 #[test]

@@ -1,6 +1,7 @@
 //! Tests of the applications with a directory whose parts were lost, replaced or changed.
 
 use std::os::unix::fs::symlink;
+use std::os::unix::process::ExitStatusExt;
 
 use super::*;
 
@@ -124,6 +125,22 @@ fn nothing_is_deposited_if_key_or_chain_do_not_fit() {
     refused("Start again in a new directory");
     fs::remove_file(at.join(CHAIN)).unwrap();
     refused("no chain.json");
+}
+
+#[test]
+fn command_that_is_killed_leaves_no_incomplete_secret() {
+    let place = TempDir::new().unwrap();
+    let at = place.path();
+    for command in ["merkle new-identity --secret", "vote new-trustee --trustee"] {
+        // With this limit, the first write to a file kills the program.
+        let script = format!("ulimit -c 0; ulimit -f 0; exec \"$0\" {command} secret");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &script, env!("CARGO_BIN_EXE_zk-prove")]);
+        let status = shell.current_dir(at).output().unwrap().status;
+        assert!(status.signal().is_some(), "{status}");
+        done(at, &format!("{command} secret"));
+        fs::remove_file(at.join("secret")).unwrap();
+    }
 }
 
 #[test]
@@ -272,6 +289,15 @@ fn trustee_refuses_a_second_total_and_another_verifier() {
         "vote open --question q --option a --option b --voters voters --trustees 1 --threshold 1 --until 1h",
     );
     let backup = fs::read(at.join(CHAIN)).unwrap();
+    let (key, moved) = (
+        at.join("zk-devnet/keys/vote-trustee/vote-trustee.zkey"),
+        at.join("moved"),
+    );
+    fs::rename(&key, &moved).unwrap();
+    let mut without_key = command_in(at, "vote cast --member ann");
+    let output = without_key.env("ZK_PROVE_CHOICE", "a").output().unwrap();
+    assert!(test_support::stderr(&output).contains("restore the key"));
+    fs::rename(moved, key).unwrap();
     let cast = || {
         let cast = command_in(at, "vote cast --member ann")
             .env("ZK_PROVE_CHOICE", "a")
