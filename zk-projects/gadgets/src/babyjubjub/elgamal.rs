@@ -9,10 +9,13 @@
 //! Election Scheme*, 1997, section 3.
 
 use ark_bn254::Fr;
+use ark_ec::twisted_edwards::TECurveConfig;
 use ark_ec::{AffineRepr, CurveGroup};
-use ark_ff::{AdditiveGroup, PrimeField};
+use ark_ff::{AdditiveGroup, Field, PrimeField};
 
-use super::{G, Multiples, Point, PointVariable, ProjectivePoint, Scalar, multiply_base};
+use super::{
+    BabyJubjub, G, Multiples, Point, PointVariable, ProjectivePoint, Scalar, multiply_base,
+};
 use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
 
 /// Number of bits of the largest message that [`logarithms`] finds.
@@ -78,18 +81,33 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
 }
 
 /// Returns i and the coordinate y of `start + i * step`, for each i below `count`.
-fn walk(mut point: ProjectivePoint, step: Point, count: u64) -> impl Iterator<Item = (u64, Fr)> {
-    let batches = (0..count).step_by(BATCH).flat_map(move |first| {
-        let (mut ys, mut zs) = (Vec::with_capacity(BATCH), Vec::with_capacity(BATCH));
-        for _ in first..count.min(first + BATCH as u64) {
-            ys.push(point.y);
-            zs.push(point.z);
-            point += step;
-        }
-        ark_ff::batch_inversion(&mut zs);
-        ys.into_iter().zip(zs).map(|(y, inverse)| y * inverse)
+///
+/// Each point is the sum of its batch's first point and a multiple of `step`. Computing only its y takes half the multiplications:
+/// `y = (y1 y2 - a x1 x2) / (1 - d x1 y1 x2 y2)`.
+fn walk(mut start: ProjectivePoint, step: Point, count: u64) -> impl Iterator<Item = (u64, Fr)> {
+    let multiples =
+        std::iter::successors(Some(ProjectivePoint::ZERO), move |sum| Some(*sum + step));
+    let multiples = Vec::from_iter(multiples.take(count.min(BATCH as u64) as usize));
+    let multiples = ProjectivePoint::normalize_batch(&multiples).into_iter();
+    let offsets = Vec::from_iter(multiples.map(|Point { x, y }| {
+        let (a, d) = (BabyJubjub::COEFF_A, BabyJubjub::COEFF_D);
+        (a * x, y, d * x * y)
+    }));
+    let batch_step = step * Scalar::from(BATCH as u64);
+    let batches = std::iter::repeat_with(move || {
+        let first = start.into_affine();
+        start += batch_step;
+        let product = first.x * first.y;
+        let fraction =
+            |(ax, y, dxy): &(Fr, Fr, Fr)| (first.y * y - first.x * ax, Fr::ONE - product * dxy);
+        let (dividends, mut divisors): (Vec<Fr>, Vec<Fr>) = offsets.iter().map(fraction).unzip();
+        ark_ff::batch_inversion(&mut divisors);
+        dividends
+            .into_iter()
+            .zip(divisors)
+            .map(|(dividend, inverse)| dividend * inverse)
     });
-    (0..).zip(batches)
+    (0..count).zip(batches.flatten())
 }
 
 /// Returns 39 bits of a coordinate, in the high bits of the result.
