@@ -90,6 +90,9 @@ macro_rules! statement_tests {
     };
 }
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit, redundant};
@@ -129,8 +132,9 @@ pub fn is_accepted<S: R1csCircuit>(input: &Input<S>) -> bool {
     accepted
 }
 
-fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (R1cs, Vec<Fr>) {
-    let constraints = constraints::<S>(public, private).expect("constraints are synthesised");
+/// Returns the constraints of the statement, and the witness of an input.
+fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (Arc<R1cs>, Vec<Fr>) {
+    let constraints = shared_constraints::<S>();
     let wires = witness::<S>(public, private).expect("the witness is synthesised");
     assert_eq!(
         wires.len(),
@@ -139,6 +143,19 @@ fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (R1cs, Vec<Fr>) 
         S::NAME
     );
     (constraints, wires)
+}
+
+/// Returns the constraints of the first example. Like a key, they serve for all inputs, so a test program builds them only once.
+fn shared_constraints<S: R1csCircuit>() -> Arc<R1cs> {
+    static ALL: Mutex<BTreeMap<&str, Arc<R1cs>>> = Mutex::new(BTreeMap::new());
+    let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+    let entry = all.entry(std::any::type_name::<S>());
+    Arc::clone(entry.or_insert_with(|| Arc::new(constraints_of_sample::<S>(0))))
+}
+
+fn constraints_of_sample<S: R1csCircuit>(seed: u64) -> R1cs {
+    let (public, private) = sample::<S>(seed);
+    constraints::<S>(&public, &private).expect("constraints are synthesised")
 }
 
 /// Checks that examples pass the statement's check and satisfy the constraints, also after a round trip through JSON.
@@ -170,10 +187,12 @@ fn json(value: &impl serde::Serialize) -> Value {
 ///
 /// If the constraints of two inputs differ.
 pub fn constraints_do_not_depend_on_values<S: R1csCircuit>() {
-    let of = |seed| synthesised::<S>(&sample::<S>(seed)).0;
-    let first = of(0);
+    let first = shared_constraints::<S>();
     for seed in 1..4 {
-        assert!(of(seed) == first, "the constraints differ for seed {seed}");
+        assert!(
+            constraints_of_sample::<S>(seed) == *first,
+            "the constraints differ for seed {seed}"
+        );
     }
 }
 
@@ -183,7 +202,7 @@ pub fn constraints_do_not_depend_on_values<S: R1csCircuit>() {
 ///
 /// If the number of constraints is not `count`, or their digest is not `digest`.
 pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &str) {
-    let (constraints, _) = synthesised::<S>(&sample::<S>(0));
+    let constraints = shared_constraints::<S>();
     let found = (constraints.constraints(), constraints.digest().to_string());
     assert_eq!(
         found,
@@ -261,7 +280,7 @@ pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
 pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&str]) {
     let (public, private) = sample::<S>(seed);
     let document = json(&private);
-    let (constraints, _) = synthesised::<S>(&sample::<S>(0));
+    let constraints = shared_constraints::<S>();
     let mut fields = Vec::new();
     leaves(&document, String::new(), &mut fields);
     assert!(!fields.is_empty());
@@ -381,7 +400,7 @@ pub fn no_constraint_is_redundant<S: R1csCircuit>() {
 #[must_use]
 pub fn prover<S: R1csCircuit>() -> Prover {
     let mut random = ChaCha20Rng::seed_from_u64(9);
-    let (constraints, _) = synthesised::<S>(&sample::<S>(0));
+    let constraints = shared_constraints::<S>();
     let key = proof::setup::insecure_setup(&constraints, &mut random).expect("the setup works");
     Prover::new(key).expect("the key is sound")
 }
