@@ -40,7 +40,7 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
     let mut world = World::new(seed, CLIENTS, Faults::default());
     alone(&world, workload::set_up);
     world.begin_anew(faults);
-    let history = std::thread::scope(|scope| {
+    let mut history = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..CLIENTS)
             .map(|client| {
                 let world = &world;
@@ -70,6 +70,7 @@ fn run(seed: u64, faults: Faults) -> Result<Counters, String> {
     if left > 0 {
         state.counters.count("runs that left locks");
     }
+    history.append(&mut state.single_reads);
     checker::check(&history, &Committed::of(&state.engine))?;
     Ok(state.counters.clone())
 }

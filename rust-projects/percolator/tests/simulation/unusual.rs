@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use percolator::client::{AskError, Outcome, Store, Transaction};
 use percolator::{
-    Acquire, CheckSecondaries, CheckStatus, Commit, Intent, LOGICAL_BITS, Mode, Mutation,
-    MvccReader, Prewrite, Rollback, SHORT_VALUE_BYTES, Timestamp,
+    Acquire, CheckSecondaries, CheckStatus, Commit, Get, Intent, LOGICAL_BITS, Mode, Mutation,
+    MvccReader, Prewrite, ReadAt, Rollback, SHORT_VALUE_BYTES, Timestamp,
 };
 use storage::{Direction, KeyRange};
 
@@ -21,7 +21,7 @@ fn prewrite(mutations: &[Mutation], primary: &Bytes, start_ts: Timestamp) -> Pre
         start_ts,
         ttl_ms: CONFIG.lock_ttl_ms,
         txn_size: 0,
-        min_commit_ts: Timestamp::ZERO,
+        min_commit_ts: start_ts.next(),
         for_update_ts: Timestamp::ZERO,
         mode: Mode::TwoPhases,
     }
@@ -71,6 +71,7 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
             ..two_phases.clone()
         };
         if number == unanswered {
+            read(link, &chunk[0].key)?;
             link.send_late(&first);
         }
         let request = if number < unanswered {
@@ -93,6 +94,23 @@ pub(crate) fn commit_with_mode_change(link: &Link<'_>, seen: &Seen) -> Option<Ou
         .counters
         .count("committed after a change of mode");
     Some(Outcome::Committed(commit_ts))
+}
+
+/// Reads `key` in a transaction of its own, and adds it to the history. A later commit below this read is then a violation.
+fn read(link: &Link<'_>, key: &Bytes) -> Option<()> {
+    let from = link.world.state().moment;
+    let start_ts = link.timestamp().ok()?;
+    let (key, at) = (key.clone(), ReadAt::new(start_ts));
+    let value = link
+        .ask(&Get {
+            key: key.clone(),
+            at,
+        })
+        .ok()?;
+    let mut seen = Seen::new(from, start_ts);
+    seen.reads.insert(key, value);
+    link.world.state().single_reads.push(seen);
+    Some(())
 }
 
 /// Writes long values to the [`TABLE`], while a request that deletes the table is in the network.

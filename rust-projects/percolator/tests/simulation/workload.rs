@@ -49,6 +49,21 @@ pub(crate) struct Seen {
     pub(crate) told: Told,
 }
 
+impl Seen {
+    /// Returns a transaction that has neither read nor written.
+    pub(crate) fn new(from: u64, start_ts: Timestamp) -> Self {
+        Self {
+            from,
+            to: u64::MAX,
+            start_ts,
+            reads: BTreeMap::new(),
+            locked: BTreeMap::new(),
+            writes: BTreeMap::new(),
+            told: Told::Aborted,
+        }
+    }
+}
+
 pub(crate) fn account(number: u64) -> Bytes {
     format!("account{number}").into()
 }
@@ -103,15 +118,7 @@ pub(crate) fn client(world: &World, client: usize, transactions: u32) -> Vec<See
             let _ = unusual::invent_timestamp(&link, transaction.start_ts());
             continue;
         }
-        let mut one = Seen {
-            from,
-            to: u64::MAX,
-            start_ts: transaction.start_ts(),
-            reads: BTreeMap::new(),
-            locked: BTreeMap::new(),
-            writes: BTreeMap::new(),
-            told: Told::Aborted,
-        };
+        let mut one = Seen::new(from, transaction.start_ts());
         let body = match world.state().random.below(3) {
             0 => append,
             _ => transfer,

@@ -18,6 +18,7 @@ use storage::file::fault::SplitMix64;
 use storage::{Batch, Engine, KeyRange, MemoryEngine};
 
 use crate::checker::{check_records, is_in_future};
+use crate::workload::Seen;
 
 /// Maximum delay of a message that must overlap with the next steps of its sender, in milliseconds.
 const LATE_MS: u64 = 60;
@@ -121,6 +122,8 @@ pub(crate) struct State {
     pub(crate) moment: u64,
     /// The first lock or commit record that the store has written against its rules.
     pub(crate) damage: Option<String>,
+    /// The reads that clients have made in the middle of another transaction.
+    pub(crate) single_reads: Vec<Seen>,
 }
 
 /// State shared between the clients and the scheduler.
@@ -151,6 +154,7 @@ impl World {
             counters: Counters::default(),
             moment: 0,
             damage: None,
+            single_reads: Vec::new(),
         };
         Self {
             state: Mutex::new(state),
