@@ -18,6 +18,7 @@ mod open;
 mod raft;
 mod report;
 mod server;
+mod shared_store;
 mod stores;
 mod txn;
 mod writers;
@@ -95,6 +96,8 @@ enum Target {
     Raft,
     /// Transactions, compared with raw keys
     Txn,
+    /// kvs-server --store, compared with tikv-client
+    SharedStore,
     /// The prover, compared with snarkjs and ark-groth16
     Zk,
 }
@@ -112,6 +115,7 @@ impl Target {
             Self::Server => &[("server", server::section)],
             Self::Raft => &[("raft", raft::load), ("raft failover", raft::fail_over)],
             Self::Txn => &[("txn", txn::section)],
+            Self::SharedStore => &[("shared-store", shared_store::section)],
             Self::Zk => &[
                 ("zk prove", zk::prove),
                 ("zk witness", zk::witness),
@@ -185,11 +189,11 @@ impl Bench {
     /// Creates the data directory. Returns an error if the results would mean nothing, for example because the directory is in memory.
     fn new(arguments: &Arguments) -> Result<Self> {
         let quick = arguments.quick;
-        // `txn` may run in a debug build, because the programs that it measures are always optimised.
+        // `txn` and `shared-store` may run in a debug build, because the programs that they measure are always optimised.
         let measures_itself = arguments
             .targets
             .iter()
-            .any(|target| *target != Target::Txn);
+            .any(|target| !matches!(target, Target::Txn | Target::SharedStore));
         if cfg!(debug_assertions) && measures_itself && !quick {
             return Err("this is an unoptimised build: use `cargo run --release -p bench`, or add --quick to try it".into());
         }

@@ -93,7 +93,7 @@ fn redis_command(policy: &str, port: u16, dir: &Path) -> Command {
 }
 
 /// Starts a server, and waits until it answers a PING.
-fn start(mut command: Command, port: u16) -> Result<Process> {
+pub(crate) fn start(mut command: Command, port: u16) -> Result<Process> {
     command.stdin(Stdio::null()).stdout(Stdio::null());
     let mut server = Process::start(command)?;
     let answers = poll(DEADLINE, || match server.ended() {

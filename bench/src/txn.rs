@@ -50,16 +50,11 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
         quiet_disk();
         let setup = Setup::default_of(Side::Kvs);
         let cluster = runtime.block_on(Cluster::start(setup, &kvs_node, dir.path()))?;
-        let drive = |case: &str| {
-            eprintln!("bench: run {}: {case}", run + 1);
-            drive(&load, case, &cluster, bench.quick, run)
-        };
+        let drive = |case: &str| drive(&load, case, &cluster, bench.quick, run);
         drive("fill")?;
         let mut figures = Figures::new();
         for case in in_turn(run, &cases()) {
-            let measured: Figures = serde_json::from_slice(&drive(&case)?)
-                .map_err(doing("parse the results of the load program"))?;
-            let named = measured.into_iter();
+            let named = drive(&case)?.into_iter();
             figures.extend(named.map(|(what, value)| (format!("{case} {what}"), value)));
         }
         cluster.stop()?;
@@ -68,8 +63,15 @@ pub(crate) fn section(bench: &Bench, section: &mut Section) -> Result<()> {
     Ok(())
 }
 
-/// Runs the program `load` with the options in `case` against a cluster, and returns the program's output.
-fn drive(load: &Path, case: &str, cluster: &Cluster, quick: bool, run: usize) -> Result<Vec<u8>> {
+/// Runs the program `load` with the options in `case` against a cluster, and returns its results.
+pub(crate) fn drive(
+    load: &Path,
+    case: &str,
+    cluster: &Cluster,
+    quick: bool,
+    run: usize,
+) -> Result<Figures> {
+    eprintln!("bench: run {}: {case}", run + 1);
     let seconds = if quick { 0.3 } else { 4.0 };
     let output = Command::new(load)
         .args(case.split(' '))
@@ -80,7 +82,8 @@ fn drive(load: &Path, case: &str, cluster: &Cluster, quick: bool, run: usize) ->
         .output()
         .map_err(doing("run the load"))?;
     match output.status.success() {
-        true => Ok(output.stdout),
+        true => serde_json::from_slice(&output.stdout)
+            .map_err(doing("parse the results of the load program")),
         false => Err(format!("`load`: {}", String::from_utf8_lossy(&output.stderr).trim()).into()),
     }
 }

@@ -110,10 +110,21 @@ pub(crate) struct Cluster {
 impl Cluster {
     /// Starts a new cluster with its data in `dir`, and waits until all nodes are ready.
     pub(crate) async fn start(setup: Setup, kvs_node: &Path, dir: &Path) -> Result<Self> {
+        Self::start_with(setup, kvs_node, dir, &[]).await
+    }
+
+    /// Works like [`Self::start`], and passes further `options` to each node.
+    pub(crate) async fn start_with(
+        setup: Setup,
+        kvs_node: &Path,
+        dir: &Path,
+        options: &[String],
+    ) -> Result<Self> {
         let addrs = free_addrs(NODES);
         let mut nodes = Vec::new();
         for id in 1..=NODES {
-            let command = setup.command(kvs_node, dir, id, &addrs)?;
+            let mut command = setup.command(kvs_node, dir, id, &addrs)?;
+            command.args(options);
             nodes.push(Process::start(command)?);
         }
         let cluster = Self {

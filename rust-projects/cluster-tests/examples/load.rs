@@ -1,9 +1,10 @@
 //! A load generator for measurements. It uses the published TiKV client for raw keys, transactions and timestamps. It can also request timestamps
-//! directly from the placement driver. `cargo run --release -p bench -- txn` starts this program for each measurement.
+//! directly from the placement driver, or send Redis commands. `cargo run --release -p bench -- txn` starts this program for each measurement.
 //!
 //! The program prints the result as one line of JSON.
 
 use std::error::Error;
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -13,12 +14,14 @@ use proto::tikv::pdpb;
 use proto::tikv::pdpb::pd_client::PdClient;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore, SeedableRng};
+use test_support::{DEADLINE, Resp};
 use tikv_client::transaction::HeartbeatOption;
 use tikv_client::{
     CheckLevel, Config, RawClient, Timestamp, TransactionClient, TransactionOptions,
 };
 use tokio::sync::Barrier;
 use tokio::task::JoinSet;
+use wire::Reply;
 
 type Result<T> = std::result::Result<T, Box<dyn Error + Send + Sync>>;
 
@@ -40,6 +43,9 @@ struct Arguments {
     /// Addresses of the nodes' placement drivers
     #[arg(long, value_delimiter = ',', required = true)]
     endpoints: Vec<String>,
+    /// Address of a Redis server; `fill`, `begin-and-get`, `write` and `increment` then send MSET, GET, SET and INCR to it
+    #[arg(long)]
+    redis: Option<SocketAddr>,
     /// Number of tasks; each runs one operation at a time
     #[arg(long, default_value_t = 64)]
     clients: usize,
@@ -77,6 +83,8 @@ enum Work {
     BeginAndGet,
     /// Run transactions that write
     Write,
+    /// Run transactions that add 1 to a counter
+    Increment,
     /// Request timestamps through the client
     Timestamp,
     /// Request batches of timestamps over one gRPC stream, without `tikv-client`
@@ -97,7 +105,7 @@ type Done = Vec<(Instant, Option<Duration>)>;
 async fn main() -> Result<()> {
     let arguments = Arc::new(Arguments::parse());
     match arguments.work {
-        Work::Fill => fill(&arguments).await,
+        Work::Fill => fill(&arguments).await.map(|()| println!("{{}}")),
         Work::TimestampStream => timestamp_stream(&arguments).await,
         _ => measure(arguments).await,
     }
@@ -115,15 +123,40 @@ async fn transactions(arguments: &Arguments) -> Result<TransactionClient> {
     Ok(TransactionClient::new_with_config(arguments.endpoints.clone(), config()).await?)
 }
 
+async fn redis(arguments: &Arguments) -> Result<Option<Resp>> {
+    Ok(match arguments.redis {
+        Some(addr) => Some(Resp::connect(addr, DEADLINE).await?),
+        None => None,
+    })
+}
+
+/// Sends a Redis command. Fails if the reply is an error or null.
+async fn call(redis: &mut Resp, command: &str, arguments: &[Vec<u8>]) -> Result<()> {
+    let mut request = vec![command.as_bytes()];
+    request.extend(arguments.iter().map(Vec::as_slice));
+    match redis.call(&request).await? {
+        reply @ (Reply::Error(_) | Reply::Null) => {
+            Err(format!("unexpected reply to {command}: {reply:?}").into())
+        }
+        _ => Ok(()),
+    }
+}
+
 fn key(number: usize) -> Vec<u8> {
     format!("load-{number:010}").into_bytes()
 }
 
 async fn fill(arguments: &Arguments) -> Result<()> {
     let (raw, transactions) = (raw(arguments).await?, transactions(arguments).await?);
+    let mut redis = redis(arguments).await?;
     let numbers: Vec<usize> = (0..arguments.keys).collect();
     for numbers in numbers.chunks(FILL_BATCH) {
         let value = || vec![b'x'; arguments.value_bytes];
+        if let Some(redis) = &mut redis {
+            let pairs = numbers.iter().flat_map(|&number| [key(number), value()]);
+            call(redis, "MSET", &pairs.collect::<Vec<_>>()).await?;
+            continue;
+        }
         let pairs = numbers.iter().map(|&number| (key(number), value()));
         raw.batch_put(pairs).await?;
         let mut transaction = transactions.begin_optimistic().await?;
@@ -160,12 +193,16 @@ async fn measure(arguments: Arc<Arguments>) -> Result<()> {
             acquired: None,
         };
         let (ready, stop) = (Arc::clone(&ready), Arc::clone(&stop));
+        let mut redis = redis(&arguments).await?;
         tasks.spawn(async move {
             ready.wait().await;
             let mut done = Done::new();
             while !stop.load(Ordering::Relaxed) {
                 let began = Instant::now();
-                let is_done = worker.once().await?;
+                let is_done = match &mut redis {
+                    Some(redis) => worker.send(redis).await.map(|()| true)?,
+                    None => worker.once().await?,
+                };
                 let ended = Instant::now();
                 done.push((ended, is_done.then(|| ended - began)));
             }
@@ -184,7 +221,7 @@ async fn measure(arguments: Arc<Arguments>) -> Result<()> {
         all.extend(done.filter(|(at, _)| (from..=to).contains(at)));
     }
     drop((raw, transactions));
-    if arguments.work == Work::Write {
+    if matches!(arguments.work, Work::Write | Work::Increment) {
         // Wait for commits in the background. If the process ended before, their locks would disturb the next measurement.
         background_ends().await?;
     }
@@ -240,7 +277,7 @@ impl Worker {
                 let mut transaction = self.transactions.begin_with_options(reading()).await?;
                 found(transaction.get(self.key()).await?.as_ref())
             }
-            Work::Write => self.write().await,
+            Work::Write | Work::Increment => self.write().await,
             Work::Timestamp => {
                 self.transactions.current_timestamp().await?;
                 Ok(true)
@@ -248,6 +285,16 @@ impl Worker {
             Work::Fill | Work::TimestampStream => {
                 Err("this operation does not use the TiKV client".into())
             }
+        }
+    }
+
+    /// Runs one operation as a Redis command.
+    async fn send(&mut self, redis: &mut Resp) -> Result<()> {
+        match self.arguments.work {
+            Work::BeginAndGet => call(redis, "GET", &[self.key()]).await,
+            Work::Write => call(redis, "SET", &<[_; 2]>::from(self.pairs().swap_remove(0))).await,
+            Work::Increment => call(redis, "INCR", &[counter(self.key())]).await,
+            _ => Err("this operation has no Redis command: leave out --redis".into()),
         }
     }
 
@@ -307,7 +354,16 @@ impl Worker {
         let mut transaction = self.transactions.begin_with_options(options).await?;
         let written = async {
             for (key, value) in pairs {
-                transaction.put(key, value).await?;
+                if self.arguments.work == Work::Increment {
+                    let key = counter(key);
+                    let old = transaction.get(key.clone()).await?.unwrap_or_default();
+                    let old = old.first_chunk().copied().map_or(0, u64::from_be_bytes);
+                    transaction
+                        .put(key, (old + 1).to_be_bytes().to_vec())
+                        .await?;
+                } else {
+                    transaction.put(key, value).await?;
+                }
             }
             transaction.commit().await
         };
@@ -320,6 +376,12 @@ impl Worker {
             Err(error) => Err(error.into()),
         }
     }
+}
+
+/// Returns the key of the counter that lies next to `key`.
+fn counter(mut key: Vec<u8>) -> Vec<u8> {
+    key.extend(b"-count");
+    key
 }
 
 fn reading() -> TransactionOptions {
