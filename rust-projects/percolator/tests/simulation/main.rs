@@ -17,7 +17,7 @@ use checker::Committed;
 use world::{Counters, Faults, World};
 
 const CLIENTS: usize = 4;
-const TRANSACTIONS: u32 = 15;
+const TRANSACTIONS: u32 = 12;
 
 const FAULTS: Faults = Faults {
     crash: 8,
@@ -29,9 +29,9 @@ const FAULTS: Faults = Faults {
     leader_change: 10,
     oracle_failover: 3,
     long_wait: 50,
-    mode_change: 300,
-    range_deletion: 80,
-    invented_timestamp: 80,
+    mode_change: 0,
+    range_deletion: 0,
+    invented_timestamp: 0,
     deletes_without_waiting: false,
 };
 
@@ -100,22 +100,32 @@ fn number(variable: &str) -> Option<u64> {
         .map(|text| text.parse().unwrap())
 }
 
-#[test]
-fn clients_observe_snapshot_isolation_despite_all_faults() {
+/// Runs the simulation with `count` seeds, unless the environment chooses others. Checks that each of `events` has happened.
+fn run_seeds(faults: Faults, count: u64, events: &[&str]) {
     let seeds = match number("KEYPROOF_TXN_SEED") {
         Some(seed) => seed..seed + 1,
-        None => 0..number("KEYPROOF_TXN_SEEDS").unwrap_or(60),
+        None => 0..number("KEYPROOF_TXN_SEEDS").unwrap_or(count),
     };
     let mut counters = Counters::default();
     let all = seeds.end - seeds.start > 1;
     for seed in seeds {
-        match run(seed, FAULTS) {
+        match run(seed, faults) {
             Ok(of_run) => counters.add(&of_run),
             Err(violation) => panic!("KEYPROOF_TXN_SEED={seed}: {violation}"),
         }
     }
     println!("{:#?}", counters.0);
-    for what in [
+    for what in events {
+        assert!(
+            !all || counters.0.contains_key(what),
+            "never happened: {what}"
+        );
+    }
+}
+
+#[test]
+fn clients_observe_snapshot_isolation_despite_all_faults() {
+    let events = [
         "committed in two phases",
         "committed by prewrites",
         "committed in one phase",
@@ -135,15 +145,24 @@ fn clients_observe_snapshot_isolation_despite_all_faults() {
         "decisions thrown away",
         "clients that stood still",
         "runs that left locks",
+    ];
+    run_seeds(FAULTS, 80, &events);
+}
+
+#[test]
+fn clients_observe_no_anomaly_after_unusual_requests() {
+    let faults = Faults {
+        mode_change: 400,
+        range_deletion: 100,
+        invented_timestamp: 150,
+        ..FAULTS
+    };
+    let events = [
         "committed after a change of mode",
         "ranges deleted",
         "invented timestamps refused",
-    ] {
-        assert!(
-            !all || counters.0.contains_key(what),
-            "never happened: {what}"
-        );
-    }
+    ];
+    run_seeds(faults, 20, &events);
 }
 
 #[test]
