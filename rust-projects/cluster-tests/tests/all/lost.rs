@@ -176,22 +176,24 @@ async fn late_lock_request_does_not_hide_a_newer_commit() {
     let mut other = client.begin_optimistic().await.unwrap();
     other.put("k".to_owned(), "newer").await.unwrap();
     other.commit().await.unwrap();
-    // With this lifetime, the lock of an earlier copy of the request has expired.
-    let copy = late
-        .store
-        .kv_pessimistic_lock(kvrpcpb::PessimisticLockRequest {
-            context: Some(late.context.clone()),
-            mutations: Lost::mutations(&["k"], Op::PessimisticLock),
-            primary_lock: whole("k"),
-            start_version: late.start_version,
-            for_update_ts: late.start_version,
-            lock_ttl: 0,
-            return_values: true,
-            ..kvrpcpb::PessimisticLockRequest::default()
-        });
-    assert!(
-        copy.await.unwrap().into_inner().errors[0]
-            .conflict
-            .is_some()
-    );
+    // The lock of an earlier copy of the request may have been removed: because it has expired, or because its primary has.
+    for (primary, lock_ttl) in [("k", 0), ("other", 60_000)] {
+        let copy = late
+            .store
+            .kv_pessimistic_lock(kvrpcpb::PessimisticLockRequest {
+                context: Some(late.context.clone()),
+                mutations: Lost::mutations(&["k"], Op::PessimisticLock),
+                primary_lock: whole(primary),
+                start_version: late.start_version,
+                for_update_ts: late.start_version,
+                lock_ttl,
+                return_values: true,
+                ..kvrpcpb::PessimisticLockRequest::default()
+            });
+        let errors = copy.await.unwrap().into_inner().errors;
+        assert!(
+            errors.iter().any(|error| error.conflict.is_some()),
+            "primary {primary}"
+        );
+    }
 }

@@ -47,7 +47,8 @@ impl Store {
     /// Acquires pessimistic locks, and returns the values of their keys. If other transactions hold the locks, waits until `deadline`, or
     /// until the client cancels the request.
     ///
-    /// With `takes_newest`, the client continues with the returned values. A commit after the client's timestamp is then not a conflict.
+    /// With `takes_newest`, the client continues with the returned values. A commit of the primary after the client's timestamp is then not
+    /// a conflict.
     ///
     /// # Errors
     /// [`Failure`].
@@ -89,9 +90,12 @@ impl Store {
                     reason: ConflictReason::Pessimistic,
                     conflict_commit_ts,
                     ..
-                })) if takes_newest && Instant::now() < deadline => {
-                    // After the lock's lifetime, this may be a late copy of a request whose lock was granted and has expired. Its client has
-                    // read an older value.
+                })) if takes_newest
+                    && request.keys == std::slice::from_ref(&request.primary)
+                    && Instant::now() < deadline =>
+                {
+                    // This may be a late copy of a request whose lock was granted and removed, so that its client has read an older value.
+                    // Only for the primary does the request show how long the lock was safe from removal.
                     let now_ms = self.timestamps(&[1]).await?[0].last().physical_ms();
                     if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
                         break (held, term, decided);
