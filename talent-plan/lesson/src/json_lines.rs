@@ -1,6 +1,6 @@
 //! Talks to a program that reads one JSON event in each line, and answers each event with one line.
 
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, BufWriter, PipeReader, PipeWriter, Read, Write};
 use std::os::fd::AsFd;
 use std::path::PathBuf;
@@ -10,6 +10,7 @@ use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::process::{end_of_file, last_lines};
 use crate::{Failure, Hint, Outcome, Process, Stop, Trial, quote};
 
 /// The time for one answer. It includes the start of the program on a busy machine.
@@ -138,12 +139,7 @@ impl JsonLines {
             failure.why = "the program must run until its input ends".into();
             failure.hint = CRASH;
         }
-        let stderr = fs::read(&self.stderr)?;
-        let stderr = String::from_utf8_lossy(&stderr);
-        let lines: Vec<_> = stderr.lines().collect();
-        for line in &lines[lines.len().saturating_sub(12)..] {
-            failure.got += &format!("\n{line:.200}");
-        }
+        failure.got += &last_lines(&end_of_file(&self.stderr)?, 12, "");
         Ok(failure)
     }
 }

@@ -13,11 +13,13 @@ mod process;
 pub mod repository;
 pub mod run;
 mod stage;
+mod strace;
 
 pub use hint::Hint;
 pub use json_lines::JsonLines;
 pub use lessons::Lesson;
 pub use process::{Output, Process, Program, Status, quote};
+use stage::Rule;
 pub use stage::{Failure, Outcome, Stage, Stop, Trial};
 
 /// An error of this tool or of its use. The message says what to do.

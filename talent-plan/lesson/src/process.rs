@@ -2,14 +2,20 @@
 
 use std::fmt;
 use std::fs::{self, File};
-use std::io::{self, Read, Seek};
+use std::io::{self, Read, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
-use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
+use rustix::process::{
+    Pid, PidfdFlags, Resource, Rlimit, Signal, kill_process, pidfd_open, prlimit,
+};
+
+const MARK: &str = "KEYPROOF_LESSON_TRIAL";
+/// The largest file that a process may write, in bytes. Without a limit, an endless loop that prints would fill the disk.
+const LARGEST_FILE: u64 = 1 << 30;
 
 /// The command that starts the learner's program. It works in every directory.
 #[derive(Clone, Debug)]
@@ -18,34 +24,77 @@ pub struct Program {
     words: Vec<String>,
     /// The file that is started for the first word.
     executable: PathBuf,
+    /// The value of the environment variable [`MARK`] for all processes of the program.
+    mark: PathBuf,
 }
 
 impl Program {
     /// Returns the program that `words` start in the directory `base`, or `None` if there are no words.
     ///
-    /// A word that names a file in `base` becomes an absolute path.
+    /// A word that names a file or a directory in `base` becomes an absolute path.
     pub fn new(words: &[impl AsRef<str>], base: &Path) -> Option<Self> {
         let absolute = |word: &str| match std::path::absolute(base.join(word)) {
-            Ok(path) if path.is_file() => path.to_string_lossy().into_owned(),
+            Ok(path)
+                if path.is_file()
+                    || (path.is_dir() && word != words[0].as_ref() && !word.is_empty()) =>
+            {
+                path.to_string_lossy().into_owned()
+            }
             _ => word.to_owned(),
         };
         let words: Vec<_> = words.iter().map(|word| absolute(word.as_ref())).collect();
         let first = words.first()?;
         let executable = python_executable(first, base).unwrap_or_else(|| first.into());
-        Some(Self { words, executable })
+        Some(Self {
+            words,
+            executable,
+            mark: PathBuf::new(),
+        })
+    }
+
+    /// Returns a copy whose processes [`Self::kill_all`] can find. `mark` must be unique on this machine.
+    pub(crate) fn marked(&self, mark: &Path) -> Self {
+        let mark = mark.to_owned();
+        Self {
+            mark,
+            ..self.clone()
+        }
+    }
+
+    /// Kills all processes that the marked program has left behind, such as the workers of a server that has crashed.
+    pub(crate) fn kill_all(&self) {
+        let variable = [
+            MARK.as_bytes(),
+            b"=",
+            self.mark.as_os_str().as_encoded_bytes(),
+        ]
+        .concat();
+        for process in all_processes() {
+            let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
+            if environment
+                .split(|byte| *byte == 0)
+                .any(|other| other == variable)
+            {
+                // The process may have ended in the meantime.
+                let _ = kill_process(process, Signal::KILL);
+            }
+        }
     }
 
     /// Returns a command that starts the program.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
-        command.args(&self.words[1..]);
+        command.args(&self.words[1..]).env(MARK, &self.mark);
         command
     }
 
     /// Returns a command that starts the program under `strace` with these options. It also traces threads and child processes.
     pub fn under_strace(&self, options: &[&str]) -> Command {
         let mut command = Command::new("strace");
-        command.args(["-f", "-qq"]).args(options);
+        command
+            .args(["-f", "-qq"])
+            .args(options)
+            .env(MARK, &self.mark);
         command.arg(&self.executable).args(&self.words[1..]);
         command
     }
@@ -132,17 +181,25 @@ impl Process {
                 format!("cannot start {name}: {error}; {advice}"),
             )
         })?;
+        let limit = Rlimit {
+            current: Some(LARGEST_FILE),
+            maximum: Some(LARGEST_FILE),
+        };
+        // This fails if the limit is already lower, or if the process has ended.
+        let _ = prlimit(Some(Pid::from_child(&child)), Resource::Fsize, limit);
         Ok(Self { child })
     }
 
     /// Runs `command` without input, and kills it after `limit`.
     pub fn run(command: &mut Command, limit: Duration) -> io::Result<Output> {
-        let (stdout, stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
+        let (mut stdout, mut stderr) = (tempfile::tempfile()?, tempfile::tempfile()?);
         command.stdin(Stdio::null());
         command
             .stdout(stdout.try_clone()?)
             .stderr(stderr.try_clone()?);
         let status = Self::start(command)?.wait(limit)?;
+        stdout.rewind()?;
+        stderr.rewind()?;
         Ok(Output {
             status,
             stdout: text(stdout)?,
@@ -182,18 +239,20 @@ impl Drop for Process {
     }
 }
 
+fn all_processes() -> impl Iterator<Item = Pid> {
+    let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
+    entries.filter_map(|entry| Pid::from_raw(entry.file_name().to_str()?.parse().ok()?))
+}
+
 /// Returns `root` and all its descendants, parents first.
 pub(crate) fn with_descendants(root: Pid) -> Vec<Pid> {
-    let child_and_parent = |entry: io::Result<fs::DirEntry>| {
-        let entry = entry.ok()?;
-        let child = Pid::from_raw(entry.file_name().to_str()?.parse().ok()?)?;
+    let with_parent = |child: Pid| {
         // The format is `id (name) state parent ...`, see proc_pid_stat(5).
-        let stat = fs::read_to_string(entry.path().join("stat")).ok()?;
+        let stat = fs::read_to_string(format!("/proc/{child}/stat")).ok()?;
         let parent = stat.rsplit_once(") ")?.1.split(' ').nth(1)?;
         Some((child, Pid::from_raw(parent.parse().ok()?)?))
     };
-    let entries = fs::read_dir("/proc").into_iter().flatten();
-    let all: Vec<_> = entries.filter_map(child_and_parent).collect();
+    let all: Vec<_> = all_processes().filter_map(with_parent).collect();
     let mut found = vec![root];
     let mut next = 0;
     while let Some(&process) = found.get(next) {
@@ -204,10 +263,29 @@ pub(crate) fn with_descendants(root: Pid) -> Vec<Pid> {
     found
 }
 
-/// Returns the first 16 MiB of `file`.
-fn text(mut file: File) -> io::Result<String> {
+/// Returns the next 16 MiB of `file`.
+fn text(file: File) -> io::Result<String> {
     let mut bytes = Vec::new();
-    file.rewind()?;
     file.take(16 << 20).read_to_end(&mut bytes)?;
     Ok(String::from_utf8_lossy(&bytes).into_owned())
+}
+
+/// Returns the last `count` lines of `text` that are not empty. Each one is shortened, and follows a line break and `prefix`.
+pub(crate) fn last_lines(text: &str, count: usize, prefix: &str) -> String {
+    let lines = text
+        .lines()
+        .rev()
+        .filter(|line| !line.is_empty())
+        .take(count);
+    lines.fold(String::new(), |later, line| {
+        format!("\n{prefix}{line:.160}{later}")
+    })
+}
+
+/// Returns the last 64 KiB of a file.
+pub(crate) fn end_of_file(path: &Path) -> io::Result<String> {
+    let mut file = File::open(path)?;
+    let start = file.metadata()?.len().saturating_sub(64 << 10);
+    file.seek(SeekFrom::Start(start))?;
+    text(file)
 }

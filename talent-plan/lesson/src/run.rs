@@ -19,18 +19,33 @@ pub struct Report {
 /// Runs one stage. If it fails, its files stay in a subdirectory of `failures`.
 pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path) -> Report {
     let directory = failures.join(format!("{}-{}", lesson.name, stage.name));
-    // The directory exists only if the stage has failed before.
-    let _ = fs::remove_dir_all(&directory);
+    clear(&directory);
     let trial = Trial {
-        program: program.clone(),
+        program: program.marked(&directory),
         directory: directory.clone(),
     };
     let created = fs::create_dir_all(&directory).map_err(Stop::from);
     let outcome = created.and_then(|()| (stage.run)(&trial));
+    trial.program.kill_all();
     if !matches!(outcome, Err(Stop::Failed(_))) {
-        let _ = fs::remove_dir_all(&directory);
+        clear(&directory);
     }
     Report { outcome, directory }
+}
+
+/// Removes a directory, if it exists. If the learner's shell is in it, removes only its contents.
+fn clear(directory: &Path) {
+    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
+        let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
+    }
+    if !std::env::current_dir().is_ok_and(|current| current == directory) {
+        let _ = fs::remove_dir(directory);
+    }
+}
+
+/// Prints that a test is skipped. Unlike the output of `eprintln!`, the line also appears if the test passes.
+pub fn skip(reason: &str) {
+    command_line::print_to_stderr(format_args!("SKIPPED: {reason}"));
 }
 
 /// Checks that the program `words` passes all stages of the lesson `name`. This function is for the tests of other crates.
@@ -52,11 +67,11 @@ pub fn assert_passes(name: &str, words: &[&str]) {
 pub fn assert_passes_stage(lesson: &Lesson, tested: &Stage, program: &Program) {
     let failures = tempfile::tempdir().expect("a temporary directory");
     let report = stage(lesson, tested, program, failures.path());
-    if report.needs_installation() {
-        eprintln!(
-            "SKIPPED: stage {} of lesson {}: {report}",
+    if let Err(Stop::NotInstalled(reason)) = &report.outcome {
+        skip(&format!(
+            "stage {} of lesson {}: {reason}",
             tested.name, lesson.name
-        );
+        ));
     } else if report.outcome.is_err() {
         let _ = failures.keep();
         panic!("stage {} of lesson {}: {report}", tested.name, lesson.name);
@@ -64,11 +79,6 @@ pub fn assert_passes_stage(lesson: &Lesson, tested: &Stage, program: &Program) {
 }
 
 impl Report {
-    /// Returns whether the stage did not run because a program is not installed.
-    pub fn needs_installation(&self) -> bool {
-        matches!(&self.outcome, Err(Stop::CannotTest(reason)) if reason.contains("; install "))
-    }
-
     /// Returns the failure, if the program is wrong.
     pub fn failure(&self) -> Option<&Failure> {
         match &self.outcome {
@@ -93,7 +103,9 @@ impl Report {
     pub fn to_json(&self, lesson: &Lesson, stage: &Stage) -> Value {
         let mut value = match &self.outcome {
             Ok(remark) => json!({"result": "ok", "remark": remark}),
-            Err(Stop::CannotTest(reason)) => json!({"result": "not tested", "why": reason}),
+            Err(Stop::CannotTest(reason) | Stop::NotInstalled(reason)) => {
+                json!({"result": "not tested", "why": reason})
+            }
             Err(Stop::Failed(failure)) => json!({
                 "result": "failed",
                 "timeline": failure.timeline,
@@ -120,7 +132,7 @@ impl fmt::Display for Report {
         match &self.outcome {
             Ok(None) => write!(formatter, "ok"),
             Ok(Some(remark)) => write!(formatter, "ok  {remark}"),
-            Err(Stop::CannotTest(reason)) => {
+            Err(Stop::CannotTest(reason) | Stop::NotInstalled(reason)) => {
                 write!(formatter, "NOT TESTED{}", field("why", reason))
             }
             Err(Stop::Failed(failure)) => {

@@ -32,8 +32,17 @@ pub type Outcome<T = Option<String>> = Result<T, Stop>;
 pub enum Stop {
     /// The program is wrong.
     Failed(Box<Failure>),
-    /// The stage cannot judge the program, for example because `strace` is missing. The text says what to do.
+    /// The stage cannot judge the program, for example because it uses memory-mapped files. The text says what to do.
     CannotTest(String),
+    /// The stage needs a tool such as `strace`, which is missing or does not work. The text says how to install it.
+    NotInstalled(String),
+}
+
+/// A rule that a program must follow, and the help if it does not.
+pub(crate) struct Rule {
+    /// The rule, for the field `why` of a failure.
+    pub why: &'static str,
+    pub hint: Hint,
 }
 
 /// A mistake of the learner's program.

@@ -7,7 +7,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use lesson::repository::Repository;
-use lesson::{Hint, Lesson, Process, Program, course, lessons, run};
+use lesson::{Hint, Lesson, Process, Program, Stop, course, lessons, run};
 use serde::Deserialize;
 use tempfile::TempDir;
 
@@ -79,10 +79,10 @@ fn solution(
         other => other,
     };
     if Command::new(tool).arg("--help").output().is_err() {
-        eprintln!(
-            "SKIPPED: the solution of lesson {} needs {tool}",
+        run::skip(&format!(
+            "the solution of lesson {} needs {tool}",
             lesson.name
-        );
+        ));
         return None;
     }
     let directory = tempfile::tempdir().expect("a temporary directory");
@@ -166,8 +166,8 @@ fn bugs_fail_at_their_stages(name: &str) {
         }
         let stage = lesson.stage(&bug.stage).expect("the stage of the bug");
         let report = run::stage(lesson, stage, &program, &directory.path().join(".lesson"));
-        if report.needs_installation() {
-            eprintln!("SKIPPED: {report}");
+        if let Err(Stop::NotInstalled(reason)) = &report.outcome {
+            run::skip(reason);
             continue;
         }
         assert!(
@@ -254,7 +254,7 @@ fn compare_counts_the_syncs_of_both_programs() {
         solution(lesson, "python", never_syncs),
         Command::new("strace").arg("-V").output(),
     ) else {
-        return eprintln!("SKIPPED: this test needs python3 and strace");
+        return run::skip("this test needs python3 and strace");
     };
     let script = other.path().join("other");
     fs::write(&script, format!("#!/bin/sh\nexec {program} \"$@\"\n")).unwrap();

@@ -1,6 +1,7 @@
 //! `lesson hint`.
 
 use std::fs;
+use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -52,15 +53,16 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repository = Repository::current()?;
     let mut saved = load(&repository).ok_or("no stage has failed; run `lesson` first")?;
     saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
-    println!("1. Question: {}", saved.hint.question);
+    fs::write(path(&repository), serde_json::to_vec(&saved)?)?;
+    let mut stdout = command_line::stdout();
+    writeln!(stdout, "1. Question: {}", saved.hint.question)?;
     if saved.level >= 2 {
-        println!("\n2. Idea: {}", saved.hint.idea);
+        writeln!(stdout, "\n2. Idea: {}", saved.hint.idea)?;
     }
     match saved.level {
-        1 => println!("\nRun `lesson hint` again to see the idea."),
-        2 => println!("\nRun `lesson hint` again to see our solution."),
-        _ => println!("\n3. Our solution: {}", saved.hint.code()?),
+        1 => writeln!(stdout, "\nRun `lesson hint` again to see the idea.")?,
+        2 => writeln!(stdout, "\nRun `lesson hint` again to see our solution.")?,
+        _ => writeln!(stdout, "\n3. Our solution: {}", saved.hint.code()?)?,
     }
-    fs::write(path(&repository), serde_json::to_vec(&saved)?)?;
     Ok(ExitCode::SUCCESS)
 }

@@ -1,7 +1,7 @@
 //! `lesson repair`: plants a bug from `repair.toml` in a copy of keyproof, and checks whether the learner has fixed it.
 
 use std::fs::{self, File};
-use std::io::Write;
+use std::io::{BufRead, BufReader, Write};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::SystemTime;
@@ -221,16 +221,27 @@ pub(crate) fn check() -> Result<ExitCode, Error> {
         shell.args(["-c", &command]).current_dir(&copy);
         // In a shared target directory, cargo could confuse the crates of the copy with those of the original.
         shell.env("CARGO_TARGET_DIR", copy.join("target"));
-        let output = shell.stderr(Stdio::inherit()).output()?;
-        let printed = String::from_utf8_lossy(&output.stdout);
-        write!(stdout, "{printed}")?;
+        // Each line is shown at once, because a wrong fix can make the test hang.
+        let (mut child, mut printed) = (shell.stdout(Stdio::piped()).spawn()?, String::new());
+        for line in child
+            .stdout
+            .take()
+            .into_iter()
+            .flat_map(|pipe| BufReader::new(pipe).split(b'\n'))
+        {
+            let line = format!("{}\n", String::from_utf8_lossy(&line?));
+            write!(stdout, "{line}")?;
+            stdout.flush()?;
+            printed += &line;
+        }
+        let status = child.wait()?;
         if printed.is_empty() {
             return Err("the test was not built; correct the errors above".into());
         }
         if ran_nothing(&printed) {
             return Err("the test no longer exists; restore it with `git restore`".into());
         }
-        if !output.status.success() {
+        if !status.success() {
             writeln!(stdout, "NOT FIXED. {}", exercise.symptom)?;
             writeln!(stdout, "The command above was: {command}")?;
             writeln!(

@@ -50,7 +50,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     )?;
     match outcome {
         Ok(()) => Ok(ExitCode::SUCCESS),
-        Err(Stop::CannotTest(reason)) => Err(reason.into()),
+        Err(Stop::CannotTest(reason) | Stop::NotInstalled(reason)) => Err(reason.into()),
         Err(Stop::Failed(failure)) => {
             writeln!(
                 stdout,

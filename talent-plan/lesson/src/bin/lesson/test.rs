@@ -1,6 +1,6 @@
 //! `lesson` without a command: runs stages.
 
-use std::io::{IsTerminal, Write};
+use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
@@ -46,13 +46,19 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         failures.disable_cleanup(first.is_some());
         return Ok(exit_code(first.as_ref()));
     }
+    let build = || -> Result<_, Error> {
+        let repository = Repository::current()?;
+        Ok((repository.build()?, repository))
+    };
+    let test = |(program, repository)| test_repository(arguments, repository, &program);
     if !arguments.watch {
-        return test_repository(arguments);
+        return test(build()?);
     }
     let directory = Repository::current()?.directory;
     loop {
-        let before = sources(&directory);
-        if let Err(error) = test_repository(arguments) {
+        // The files that the build writes must not start the next run.
+        let (built, before) = (build(), sources(&directory));
+        if let Err(error) = built.and_then(test) {
             eprintln!("error: {error}");
         }
         eprintln!("\nWaiting for a change. Press Ctrl-C to stop.\n");
@@ -62,13 +68,15 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     }
 }
 
-/// Builds and tests the program in the current repository, and saves the progress.
-fn test_repository(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let mut repository = Repository::current()?;
+/// Tests the program of a repository, and saves the progress.
+fn test_repository(
+    arguments: &Arguments,
+    mut repository: Repository,
+    program: &Program,
+) -> Result<ExitCode, Error> {
     let current = repository.current_lesson()?;
     let lesson = arguments.lesson.unwrap_or(current);
-    let program = repository.build()?;
-    let first = run_stages(arguments, lesson, &program, &repository.failures())?;
+    let first = run_stages(arguments, lesson, program, &repository.failures())?;
     let hint = first
         .as_ref()
         .and_then(|(_, report)| Some(report.failure()?.hint));
@@ -127,8 +135,9 @@ fn run_stages(
         if arguments.json {
             writeln!(stdout, "{}", report.to_json(lesson, stage))?;
         } else {
-            writeln!(stdout, "{}", coloured(&report))?;
+            print_report(&mut stdout, &report)?;
         }
+        stdout.flush()?;
         if report.outcome.is_err() {
             first.get_or_insert((stage, report));
             if !arguments.all {
@@ -139,15 +148,18 @@ fn run_stages(
     Ok(first)
 }
 
-/// Returns the report. On a terminal, its first line is green or red.
-fn coloured(report: &Report) -> String {
+/// Prints the report. On a terminal, its first line is green or red.
+fn print_report(stdout: &mut impl Write, report: &Report) -> io::Result<()> {
     let text = report.to_string();
-    if !std::io::stdout().is_terminal() || std::env::var_os("NO_COLOR").is_some() {
-        return text;
-    }
     let (first, rest) = text.split_at(text.find('\n').unwrap_or(text.len()));
-    let colour = if report.outcome.is_ok() { 32 } else { 31 };
-    format!("\x1b[{colour}m{first}\x1b[0m{rest}")
+    if io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none() {
+        // `stdout` would escape the colour, as it escapes the output of the learner's program.
+        let colour = if report.outcome.is_ok() { 32 } else { 31 };
+        write!(io::stdout(), "\x1b[{colour}m{first}\x1b[0m")?;
+    } else {
+        write!(stdout, "{first}")?;
+    }
+    writeln!(stdout, "{rest}")
 }
 
 fn exit_code(first: Option<&NotPassed>) -> ExitCode {
@@ -160,14 +172,8 @@ fn exit_code(first: Option<&NotPassed>) -> ExitCode {
 
 /// Returns the source files below `directory`, with the times of their last changes.
 fn sources(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
-    // The build and this tool change these files.
-    const GENERATED: &[&str] = &[
-        "target",
-        "__pycache__",
-        "node_modules",
-        "Cargo.lock",
-        "lesson.toml",
-    ];
+    // The learner does not edit these directories. This tool writes lesson.toml.
+    const GENERATED: &[&str] = &["target", "__pycache__", "node_modules", "lesson.toml"];
     let mut found = Vec::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let name = entry.file_name().to_string_lossy().into_owned();

@@ -6,6 +6,7 @@ use std::os::unix::ffi::OsStringExt;
 use std::path::{Component, Path, PathBuf};
 
 use super::disk::{Change, Disk};
+use crate::strace;
 
 /// The options of `strace`. `-y` shows the path of each descriptor. `-xx` writes all bytes as `\x..`, so texts contain no punctuation.
 /// A name with `?` is a system call that only some processors have.
@@ -27,23 +28,11 @@ pub(super) struct Call {
 
 /// Returns the successful calls in the order in which they ended.
 pub(super) fn parse(log: &str) -> Vec<Call> {
-    // `strace` splits the line of a call if another thread makes a call at the same time.
-    let mut unfinished = HashMap::new();
-    let mut calls = Vec::new();
-    for (thread, line) in log.lines().filter_map(|line| line.split_once(' ')) {
-        let line = line.trim_start();
-        if let Some(start) = line.strip_suffix(" <unfinished ...>") {
-            unfinished.insert(thread, start);
-        } else if let Some((_, end)) = line.split_once(" resumed>") {
-            calls.extend(parse_call(&format!(
-                "{}{end}",
-                unfinished.remove(thread).unwrap_or_default()
-            )));
-        } else {
-            calls.extend(parse_call(line));
-        }
-    }
-    calls
+    let entries = strace::entries(log);
+    entries
+        .iter()
+        .filter_map(|entry| parse_call(&entry.text))
+        .collect()
 }
 
 fn parse_call(line: &str) -> Option<Call> {

@@ -3,12 +3,13 @@
 //! They record the system calls of the program, compute which files a crash at each call may leave, and start the program on these files.
 
 use std::collections::{BTreeMap, HashSet};
+use std::hash::BuildHasher;
 
 use super::calls::{self, Kernel};
 use super::disk::{Change, Disk, Version};
 use super::hints;
 use super::store::{Files, OVERWRITES, Reply, Store, for_shell, large, size};
-use crate::{Hint, Outcome, Stop, Trial};
+use crate::{Hint, Outcome, Stop, Trial, strace};
 
 /// For each key, the values that it may have after a crash.
 type Allowed<'a> = BTreeMap<&'a str, Vec<Option<&'a str>>>;
@@ -24,6 +25,9 @@ enum Crash {
     /// Only synced contents survive, and only names whose directory was synced.
     FileNames,
 }
+
+/// If a command makes more writes than this, crashes are tested only at some of them.
+const MOST_WRITES: usize = 50;
 
 const SMALL_COMMANDS: &[&[&str]] = &[&["set", "a", "1"], &["set", "b", "2"], &["rm", "a"]];
 
@@ -45,6 +49,7 @@ pub(super) fn file_names(trial: &Trial) -> Outcome {
 
 /// Tests crashes during the first commands on a new store, and during a compaction.
 fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
+    strace::check(calls::OPTIONS)?;
     let mut count = crash_during(trial, crash, Files::new(), Allowed::new(), SMALL_COMMANDS)?;
     let (files, number) = before_compaction(trial)?;
     let (old, new) = (large(number - 1), large(number));
@@ -95,12 +100,18 @@ fn crash_during<'a>(
         let changes = record(trial, &mut store, command, test.disk.clone())?;
         test.timeline.push(for_shell(command));
         test.allowed.entry(key).or_insert(vec![None]).push(value);
-        for change in &changes {
+        for (index, change) in changes.iter().enumerate() {
+            let is_tested = index % (changes.len() / MOST_WRITES + 1) == 0
+                || !matches!(change, Change::Write { .. });
             test.timeline
                 .push(format!("    {}", test.disk.describe(change)));
-            test.crash_within(change)?;
+            if is_tested {
+                test.crash_within(change)?;
+            }
             test.disk.apply(change);
-            test.crash_now()?;
+            if is_tested {
+                test.crash_now()?;
+            }
         }
         test.timeline.push("    exit code 0".into());
         test.allowed.insert(key, vec![value]);
@@ -125,13 +136,6 @@ fn record(
         command,
     )?;
     let log = std::fs::read_to_string(log.path())?;
-    if log.is_empty() {
-        let advice = "in a container, allow ptrace: `docker run --cap-add SYS_PTRACE`";
-        return Err(Stop::CannotTest(format!(
-            "strace does not work: {}; {advice}",
-            output.stderr.trim()
-        )));
-    }
     store.check(&output, &[Reply::silent(0)])?;
     let mut kernel = Kernel::new(store.path());
     let mut changes = Vec::new();
@@ -158,8 +162,8 @@ struct Test<'a> {
     disk: Disk,
     allowed: Allowed<'a>,
     timeline: Vec<String>,
-    /// Many crashes leave the same files, and each case is tested only once.
-    tested: HashSet<(Files, Allowed<'a>)>,
+    /// Many crashes leave the same files, and each case is tested only once. These are their hashes.
+    tested: HashSet<u64>,
 }
 
 impl Test<'_> {
@@ -210,7 +214,8 @@ impl Test<'_> {
 
     /// Starts the program on the `files` that a crash has left.
     fn recover(&mut self, files: Files, event: &str, hint: Hint) -> Outcome<()> {
-        if !self.tested.insert((files.clone(), self.allowed.clone())) {
+        let hash = self.tested.hasher().hash_one((&files, &self.allowed));
+        if !self.tested.insert(hash) {
             return Ok(());
         }
         let sizes = files.iter().filter_map(|(name, bytes)| {

@@ -8,6 +8,7 @@ use std::{fmt, fs, io};
 
 use tempfile::TempDir;
 
+use crate::process::last_lines;
 use crate::{Failure, Hint, Outcome, Output, Process, Status, Stop, Trial, quote};
 
 /// The contents of a directory: relative paths, and the bytes of a file or `None` for a subdirectory.
@@ -229,15 +230,8 @@ impl<'a> Store<'a> {
 
     /// Returns the failure for the `output` of the last command.
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
-        let mut got = format!("{}, {}", shown(&output.stdout), output.status);
-        let errors: Vec<_> = output
-            .stderr
-            .lines()
-            .filter(|line| !line.is_empty())
-            .collect();
-        for line in &errors[errors.len().saturating_sub(5)..] {
-            got += &format!("\nstandard error: {line:.150}");
-        }
+        let errors = last_lines(&output.stderr, 5, "standard error: ");
+        let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
         if let Some(last) = self.commands.last_mut() {
             *last += "; echo \"exit code $?\"";
         }

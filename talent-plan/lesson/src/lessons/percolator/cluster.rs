@@ -19,7 +19,8 @@ const MOST_PLANNED: usize = 50_000;
 #[derive(Deserialize)]
 pub(super) struct Answer {
     pub(super) send: Option<Vec<Sent>>,
-    wake: Option<u64>,
+    /// It may have a fraction, as many random number generators return.
+    wake: Option<f64>,
     result: Option<Map<String, Value>>,
 }
 
@@ -346,7 +347,9 @@ impl<'a> Cluster<'a> {
             }
             Err(other) => return Err(other),
         };
-        if let Some(wake) = answer.wake.map(|wake| Time::from_millis(wake.max(now + 1)))
+        if let Some(wake) = answer
+            .wake
+            .map(|wake| Time::from_millis((wake.ceil() as u64).max(now + 1)))
             && node.wake.replace(wake) != Some(wake)
         {
             self.plan(wake - self.now, Event::Wake(name.into()));

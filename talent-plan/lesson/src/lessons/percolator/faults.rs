@@ -143,14 +143,17 @@ impl Case<'_, '_> {
     /// Checks that a transaction that only writes the keys commits if the application repeats it.
     fn overwrite(&mut self) -> Outcome<()> {
         let deadline = self.cluster.now() + CALL_LIMIT;
+        // The first attempt after the deadline may only remove the lock, so there is a second one.
+        let mut late_attempts = 0;
         loop {
+            late_attempts += u32::from(self.cluster.now() > deadline);
             self.cluster.begin(READER)?;
             self.cluster.set(READER, &self.keys[..1], "newer")?;
             let outcome = self.cluster.commit(READER)?;
             if outcome == "committed" {
                 return Ok(());
             }
-            if self.cluster.now() > deadline {
+            if late_attempts == 2 {
                 let why = "A writer must also remove expired locks. This one has tried for 10 s.";
                 return Err(self.cluster.failure(
                     READER,

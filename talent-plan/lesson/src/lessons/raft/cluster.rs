@@ -8,11 +8,11 @@ use simulation::{Network, Queue, Random, Time};
 
 use super::answer::{self, Answer, Disk, Reply, Role, without_padding};
 use super::clients::Clients;
-use super::rules::{self, Rule};
+use super::rules;
 use super::state_machine::Committed;
 use super::timeline::Timeline;
 use super::{LIMIT, Lab};
-use crate::{Failure, JsonLines, Outcome, Stop, Trial};
+use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;

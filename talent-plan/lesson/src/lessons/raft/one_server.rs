@@ -3,10 +3,10 @@
 use serde_json::{Value, json};
 
 use super::answer::{Outgoing, Role, log_size, long_command};
-use super::rules::{self, Rule};
+use super::rules;
 use super::script::{Script, acknowledgement, append, last_index, vote};
 use super::{LARGEST_LOG, LIMIT};
-use crate::{Outcome, Trial};
+use crate::{Outcome, Rule, Trial};
 
 /// The index and the term of the last entry of an empty log.
 const EMPTY: (u64, u64) = (0, 0);

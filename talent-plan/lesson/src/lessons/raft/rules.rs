@@ -1,13 +1,6 @@
 //! The rules that a Raft server can break, each with its hint.
 
-use crate::Hint;
-
-/// A rule of Raft or of the protocol.
-pub(super) struct Rule {
-    /// The rule, for the field `why` of a failure.
-    pub why: &'static str,
-    pub hint: Hint,
-}
+use crate::{Hint, Rule};
 
 pub(super) const START: Rule = Rule {
     why: "a new server is a follower in term 0",

@@ -4,7 +4,7 @@ use super::answer::{Role, log_size};
 use super::cluster::Cluster;
 use super::rules;
 use super::{LARGEST_LOG, Lab};
-use crate::{Outcome, Trial};
+use crate::{Outcome, Rule, Trial};
 
 /// What happens to a cluster in a run.
 pub(super) struct Scenario {
@@ -121,7 +121,7 @@ fn expect_recovery(cluster: &mut Cluster<'_>) -> Outcome<()> {
     }
 }
 
-fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &rules::Rule) -> Outcome<()> {
+fn expect_small_logs(cluster: &mut Cluster<'_>, largest: usize, rule: &Rule) -> Outcome<()> {
     cluster.run(200)?;
     for id in cluster.ids() {
         let size = log_size(&cluster.server(id).disk);

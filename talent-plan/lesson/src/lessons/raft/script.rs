@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::answer::{self, Answer, Disk, Outgoing, Role, without_padding};
-use super::rules::{self, Rule};
-use crate::{Failure, JsonLines, Outcome, Stop, Trial};
+use super::rules;
+use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
 
 /// The number of events, each with its answer, that a failure shows.
 const SHOWN_EVENTS: usize = 4;

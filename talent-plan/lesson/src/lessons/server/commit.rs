@@ -1,15 +1,14 @@
 //! Milestone 5: many clients, and syncs that they share.
 
 use std::fs;
-use std::process::Command;
 use std::time::Duration;
 
 use rustix::process::{Resource, getrlimit, setrlimit};
 
 use super::running::bulk;
-use super::session::{Client, ERROR, NULL, OK, PONG, Rule, Session};
+use super::session::{Client, ERROR, NULL, OK, PONG, Session};
 use super::trace::{CALLS, Call, Trace};
-use crate::{Hint, Outcome, Process, Status, Stop, Trial, quote};
+use crate::{Hint, Outcome, Rule, Stop, Trial, quote, strace};
 
 /// Makes each sync take 200 ms longer. Then requests arrive during a sync, whatever the speed of the disk.
 const SLOW_SYNCS: &str = "inject=fsync,fdatasync,sync,syncfs:delay_enter=200000";
@@ -151,16 +150,7 @@ fn start_traced<'a>(
 ) -> Outcome<(Session<'a>, Vec<Client>)> {
     let options = ["--seccomp-bpf", "-y", "-s", "64", "-o", "../trace"];
     let options = [&options[..], &["-e", CALLS, "-e", SLOW_SYNCS]].concat();
-    let mut check = Command::new("strace");
-    check.arg("-f").args(&options);
-    check.args(["-o", "/dev/null", "true"]);
-    let output = Process::run(&mut check, Duration::from_secs(60))?;
-    if output.status != Status::Code(0) {
-        return Err(Stop::CannotTest(format!(
-            "strace does not work here: {}; install version 5.3 or later, and allow ptrace",
-            output.stderr.trim_end()
-        )));
-    }
+    strace::check(&options)?;
     let quoted: Vec<_> = options.iter().map(|option| quote(option)).collect();
     let prefix = format!("strace -f -qq {} ", quoted.join(" "));
     let command = trial.program.under_strace(&options);

@@ -4,8 +4,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::running::{bulk, request};
-use super::session::{CLOSED, ERROR, NULL, OK, PONG, Rule, Session};
-use crate::{Hint, Outcome, Process, Stop, Trial};
+use super::session::{CLOSED, ERROR, NULL, OK, PONG, Session};
+use crate::{Hint, Outcome, Process, Rule, Stop, Trial};
 
 const PING: Rule = Rule {
     why: "the reply to PING is the seven bytes +PONG\\r\\n.",
@@ -113,7 +113,7 @@ const ANY_CASE: Rule = Rule {
 pub(super) fn redis_cli(trial: &Trial) -> Outcome {
     if Command::new("redis-cli").arg("--version").output().is_err() {
         let reason = "this stage needs redis-cli; install it, for example with `sudo apt install redis-tools`";
-        return Err(Stop::CannotTest(reason.into()));
+        return Err(Stop::NotInstalled(reason.into()));
     }
     let (mut session, client) = Session::start(trial, &ANY_CASE)?;
     session.close(client);

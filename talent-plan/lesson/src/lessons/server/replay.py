@@ -106,6 +106,7 @@ def replay(steps, attempts):
     """Runs the steps until a reply is wrong, and prints the last events. A race may need several attempts."""
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 8192), limit))
+    os.chdir(os.path.dirname(os.path.abspath(__file__)))
     for _ in range(attempts):
         shutil.rmtree("data", ignore_errors=True)
         os.mkdir("data")

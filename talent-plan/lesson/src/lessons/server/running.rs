@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use rustix::process::Pid;
 
-use crate::process::with_descendants;
+use crate::process::{end_of_file, last_lines, with_descendants};
 use crate::{Process, Status};
 
 /// The longest wait for a server that is working.
@@ -83,16 +83,11 @@ impl Server {
         if let Some(status) = self.status() {
             text = format!("\nthe server has ended: {status}");
         }
-        let output = fs::read(&self.output).unwrap_or_default();
-        let output = String::from_utf8_lossy(&output);
-        let lines: Vec<_> = output.lines().collect();
-        if !lines.is_empty() {
+        let output = last_lines(&end_of_file(&self.output).unwrap_or_default(), 6, "  ");
+        if !output.is_empty() {
             text += "\nits output ends with:";
         }
-        for line in &lines[lines.len().saturating_sub(6)..] {
-            text += &format!("\n  {line:.160}");
-        }
-        text
+        text + &output
     }
 
     /// Returns the number of threads of the server.

@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use super::running::{Connection, Incomplete, Server, request};
-use crate::{Failure, Hint, Outcome, Stop, Trial};
+use crate::{Failure, Hint, Outcome, Rule, Stop, Trial};
 
 pub(super) const OK: &str = "+OK\r\n";
 pub(super) const PONG: &str = "+PONG\r\n";
@@ -18,12 +18,6 @@ pub(super) const CLOSED: &str = "";
 
 /// The number of events in the timeline of a failure.
 const TIMELINE: usize = 10;
-
-/// A rule that the server must follow, and the help if it does not.
-pub(super) struct Rule {
-    pub(super) why: &'static str,
-    pub(super) hint: Hint,
-}
 
 const LISTENS: Rule = Rule {
     why: "with `--addr IP:PORT`, the program must listen on this TCP address and keep running.",

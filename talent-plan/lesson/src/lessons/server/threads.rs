@@ -1,8 +1,8 @@
 //! Milestone 4: several clients at the same time.
 
 use super::running::{bulk, request};
-use super::session::{NULL, OK, PONG, Rule, Session};
-use crate::{Hint, Outcome, Trial};
+use super::session::{NULL, OK, PONG, Session};
+use crate::{Hint, Outcome, Rule, Trial};
 
 /// The number of clients that are connected at the same time. It is small, so that a thread pool can pass.
 const CLIENTS: usize = 8;

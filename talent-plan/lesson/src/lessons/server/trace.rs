@@ -5,8 +5,10 @@
 
 use std::collections::{HashMap, HashSet};
 
+use crate::strace;
+
 /// The value of the option `-e` for all calls that [`Trace::parse`] needs. A `?` allows that the machine does not have the call.
-pub(super) const CALLS: &str = "trace=read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg,fsync,fdatasync,sync,syncfs,msync,?open,openat,?io_uring_setup";
+pub(super) const CALLS: &str = "trace=read,readv,recvfrom,recvmsg,write,writev,pwrite64,pwritev,pwritev2,sendto,sendmsg,fsync,fdatasync,sync,syncfs,mmap,?open,openat,?io_uring_setup";
 
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind {
@@ -43,22 +45,8 @@ impl Trace {
     /// Parses the output of `strace -f -y`. `data` is a part of the paths of all files of the store.
     pub(super) fn parse(output: &str, data: &str) -> Self {
         let mut trace = Self::default();
-        let mut unfinished = HashMap::new();
-        for (number, line) in output.lines().enumerate() {
-            let (thread, text) = line.split_once(' ').unwrap_or_default();
-            let text = text.trim_start();
-            if let Some(first) = text.strip_suffix(" <unfinished ...>") {
-                unfinished.insert(thread, (number, first));
-            } else if let Some((_, rest)) = text.split_once(" resumed>") {
-                if let Some((start, first)) = unfinished.remove(thread) {
-                    trace.add(&format!("{first}{rest}"), start, number, data);
-                }
-            } else {
-                trace.add(text, number, number, data);
-            }
-        }
-        for (start, first) in unfinished.into_values() {
-            trace.add(first, start, usize::MAX, data);
+        for entry in strace::entries(output) {
+            trace.add(&entry.text, entry.start, entry.end, data);
         }
         trace.calls.sort_by_key(|call| call.start);
         trace
@@ -84,12 +72,14 @@ impl Trace {
         };
         match name {
             _ if result.starts_with('-') => {}
-            "msync" => self.hidden_by = Some("memory-mapped files"),
+            "mmap" if is_file && text.contains("PROT_WRITE") && text.contains("MAP_SHARED") => {
+                self.hidden_by = Some("memory-mapped files");
+            }
             "io_uring_setup" => self.hidden_by = Some("io_uring"),
             "open" | "openat" if text.contains("O_SYNC") || text.contains("O_DSYNC") => {
                 self.synchronous.extend(between(result));
             }
-            "open" | "openat" => {}
+            "open" | "openat" | "mmap" => {}
             "sync" | "syncfs" => push(Kind::Sync, ""),
             "fsync" | "fdatasync" => push(Kind::Sync, &target),
             _ if is_read && is_socket && has_bytes => push(Kind::Receive, &target),

@@ -181,10 +181,10 @@ impl Circuit {
     pub(super) fn json(&self, arguments: &[&str]) -> Outcome<Value> {
         let output = self.run(&[arguments, &["--json"]].concat())?;
         serde_json::from_str(&output.stdout).map_err(|_| {
-            Stop::CannotTest(match output.stderr.contains("without Noir") {
-                true => "zk-prove was built without Noir; install it with `cargo install --path zk-projects/zk-prove --features noir` in your clone of keyproof".to_owned(),
-                false => output.stderr.trim().to_owned(),
-            })
+            match output.stderr.contains("without Noir") {
+                true => Stop::NotInstalled("zk-prove was built without Noir; install it with `cargo install --path zk-projects/zk-prove --features noir` in your clone of keyproof".to_owned()),
+                false => Stop::CannotTest(output.stderr.trim().to_owned()),
+            }
         })
     }
 
@@ -216,7 +216,7 @@ fn find_zk_prove() -> Outcome<PathBuf> {
     let mut places = beside.chain(in_path()).chain(built);
     places.find(|path| path.is_file()).ok_or_else(|| {
         let reason = "this lesson needs the program zk-prove; install it with `cargo install --path zk-projects/zk-prove` in your clone of keyproof";
-        Stop::CannotTest(reason.to_owned())
+        Stop::NotInstalled(reason.to_owned())
     })
 }
 
