@@ -84,18 +84,21 @@ impl Program {
     /// Returns a command that starts the program.
     pub fn command(&self) -> Command {
         let mut command = Command::new(&self.executable);
-        command.args(&self.words[1..]).env(MARK, &self.mark);
-        command
+        command.args(&self.words[1..]);
+        self.with_environment(command)
     }
 
     /// Returns a command that starts the program under `strace` with these options. It also traces threads and child processes.
     pub fn under_strace(&self, options: &[&str]) -> Command {
         let mut command = Command::new("strace");
-        command
-            .args(["-f", "-qq"])
-            .args(options)
-            .env(MARK, &self.mark);
+        command.args(["-f", "-qq"]).args(options);
         command.arg(&self.executable).args(&self.words[1..]);
+        self.with_environment(command)
+    }
+
+    fn with_environment(&self, mut command: Command) -> Command {
+        // A failure shows the end of standard error, where a backtrace would hide the message of a panic.
+        command.env(MARK, &self.mark).env("RUST_BACKTRACE", "0");
         command
     }
 }

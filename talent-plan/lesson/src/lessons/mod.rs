@@ -79,7 +79,7 @@ impl Lesson {
             .ok_or_else(|| {
                 let names: Vec<_> = self.stages.iter().map(|stage| stage.name).collect();
                 format!(
-                    "lesson {} has no stage `{name}`; use one of {}",
+                    "lesson {} has no stage `{name}`; use one of {}, or choose another lesson with --lesson",
                     self.name,
                     names.join(", ")
                 )

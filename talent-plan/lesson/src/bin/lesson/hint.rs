@@ -25,6 +25,8 @@ pub(crate) struct Arguments {
 struct Saved<Text> {
     hint: Hint<Text>,
     level: u8,
+    /// The lesson and the stage that failed.
+    stage: String,
 }
 
 fn path(repository: &Repository) -> PathBuf {
@@ -36,12 +38,17 @@ fn load(repository: &Repository) -> Option<Saved<String>> {
 }
 
 /// Saves the hint for `lesson hint`, or removes it if nothing failed. If the hint is the same as before, the level stays.
-pub(crate) fn save(repository: &Repository, hint: Option<Hint>) -> Result<(), Error> {
+pub(crate) fn save(repository: &Repository, hint: Option<(Hint, String)>) -> Result<(), Error> {
     match (hint, load(repository)) {
-        (Some(hint), Some(saved)) if saved.hint.question == hint.question => {}
-        (Some(hint), _) => fs::write(
+        (Some((hint, stage)), Some(saved))
+            if saved.hint.question == hint.question && saved.stage == stage => {}
+        (Some((hint, stage)), _) => fs::write(
             path(repository),
-            serde_json::to_vec(&Saved { hint, level: 0 })?,
+            serde_json::to_vec(&Saved {
+                hint,
+                level: 0,
+                stage,
+            })?,
         )?,
         (None, Some(_)) => fs::remove_file(path(repository))?,
         (None, None) => {}
@@ -55,7 +62,11 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
     fs::write(path(&repository), serde_json::to_vec(&saved)?)?;
     let mut stdout = command_line::stdout();
-    writeln!(stdout, "1. Question: {}", saved.hint.question)?;
+    writeln!(
+        stdout,
+        "Hints for {}\n\n1. Question: {}",
+        saved.stage, saved.hint.question
+    )?;
     if saved.level >= 2 {
         writeln!(stdout, "\n2. Idea: {}", saved.hint.idea)?;
     }

@@ -77,11 +77,16 @@ fn test_repository(
     let current = repository.current_lesson()?;
     let lesson = arguments.lesson.unwrap_or(current);
     let first = run_stages(arguments, lesson, program, &repository.failures())?;
-    let hint = first
+    let hint = first.as_ref().and_then(|(stage, report)| {
+        Some((
+            report.failure()?.hint,
+            format!("lesson {}, stage `{}`", lesson.name, stage.name),
+        ))
+    });
+    let mut advice = hint
         .as_ref()
-        .and_then(|(_, report)| Some(report.failure()?.hint));
+        .map(|_| "Run `lesson hint` for a hint.".to_owned());
     hint::save(&repository, hint)?;
-    let mut advice = hint.map(|_| "Run `lesson hint` for a hint.".to_owned());
     if lesson.name == current.name && arguments.stage.is_none() {
         match (&first, lesson.next()) {
             (Some((stage, _)), _) => repository.save_progress(lesson.name, stage.name)?,

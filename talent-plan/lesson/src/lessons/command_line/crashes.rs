@@ -9,7 +9,7 @@ use super::calls::{self, Kernel};
 use super::disk::{Change, Disk, Version};
 use super::hints;
 use super::store::{Files, OVERWRITES, Reply, Store, for_shell, large, size};
-use crate::{Hint, Outcome, Stop, Trial, strace};
+use crate::{Hint, Outcome, Status, Stop, Trial, strace};
 
 /// For each key, the values that it may have after a crash.
 type Allowed<'a> = BTreeMap<&'a str, Vec<Option<&'a str>>>;
@@ -53,8 +53,18 @@ fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
     let mut count = crash_during(trial, crash, Files::new(), Allowed::new(), SMALL_COMMANDS)?;
     let (files, number) = before_compaction(trial)?;
     let (old, new) = (large(number - 1), large(number));
-    let allowed = Allowed::from([("old", vec![Some("1")]), ("a", vec![Some(old.as_str())])]);
-    count += crash_during(trial, crash, files, allowed, &[&["set", "a", &new]])?;
+    let allowed = Allowed::from([
+        ("old", vec![Some("1")]),
+        ("removed", vec![None]),
+        ("a", vec![Some(old.as_str())]),
+    ]);
+    count += crash_during(
+        trial,
+        crash,
+        files,
+        allowed,
+        &[&["set", "a", &new], &["set", "b", "2"]],
+    )?;
     Ok(Some(format!("{count} crashes")))
 }
 
@@ -62,6 +72,9 @@ fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
 fn before_compaction(trial: &Trial) -> Outcome<(Files, usize)> {
     let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
     store.set("old", "1")?;
+    store.set("removed", "1")?;
+    store.set("a", &large(1))?;
+    store.expect(&["rm", "removed"], &[Reply::silent(0)])?;
     store.overwrite(1)?;
     let (mut before, mut number) = (store.files()?, 2);
     loop {
@@ -91,8 +104,9 @@ fn crash_during<'a>(
         allowed,
     };
     if !files.is_empty() {
-        test.timeline
-            .push("The store contained the keys old and a, and many old values of a.".into());
+        test.timeline.push(
+            "Earlier commands: set old 1, set removed 1, rm removed, and many times set a".into(),
+        );
     }
     let mut store = Store::new(trial, files, "this command must work.", hints::LOG)?;
     for command in commands {
@@ -169,20 +183,35 @@ struct Test<'a> {
 impl Test<'_> {
     fn crash_now(&mut self) -> Outcome<()> {
         use Version::{Synced, Written};
-        let contents = "The power failed. The disk lost the bytes that were not synced.";
-        let names =
-            "The power failed. The disk lost the changes of directories that were not synced.";
-        let cases = match self.crash {
-            Crash::Kill => vec![(Written, Written, "The process was killed.", hints::KILLED)],
-            Crash::Power => vec![
-                (Written, Synced, contents, hints::SYNC),
-                (Synced, Synced, names, hints::DIRECTORY_SYNC),
-            ],
-            Crash::FileNames => vec![(Synced, Synced, names, hints::DIRECTORY_SYNC)],
-            Crash::TornWrite => vec![],
-        };
-        for (names, contents, event, hint) in cases {
-            self.recover(self.disk.files(names, contents), event, hint)?;
+        if self.crash == Crash::Kill {
+            return self.recover(
+                self.disk.files(Written, Written),
+                "The process was killed.",
+                hints::KILLED,
+            );
+        }
+        if self.crash == Crash::Power {
+            let event = "The power failed. The disk lost the bytes that were not synced.";
+            self.recover(self.disk.files(Written, Synced), event, hints::SYNC)?;
+        }
+        if matches!(self.crash, Crash::Power | Crash::FileNames) {
+            let event = format!(
+                "The power failed. The directory {} was not synced, so the disk lost its changes",
+                self.disk.unsynced_directories()
+            );
+            self.recover(
+                self.disk.files(Synced, Synced),
+                &format!("{event}."),
+                hints::DIRECTORY_SYNC,
+            )?;
+            if self.crash == Crash::FileNames {
+                let files = self.disk.with_deletions().files(Synced, Synced);
+                self.recover(
+                    files,
+                    &format!("{event}, except for the deletions."),
+                    hints::DIRECTORY_SYNC,
+                )?;
+            }
         }
         Ok(())
     }
@@ -235,7 +264,16 @@ impl Test<'_> {
             left.as_deref().unwrap_or("none")
         ));
         for (key, values) in &self.allowed {
-            store.get(key, values)?;
+            let output = store.run(&["get", key])?;
+            if output.status != Status::Code(0) {
+                store.why =
+                    "after a crash, the program must open the files that are left, without help."
+                        .into();
+            }
+            store.check(
+                &output,
+                &Vec::from_iter(values.iter().copied().map(Reply::value)),
+            )?;
         }
         store.why = "after a crash, the store must accept new values, and find them again.".into();
         store.set("new", "1")?;

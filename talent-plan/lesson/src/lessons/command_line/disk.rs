@@ -2,7 +2,7 @@
 //!
 //! Source: Pillai et al., "All File Systems Are Not Created Equal", OSDI 2014, section 2.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::store::Files;
@@ -42,6 +42,8 @@ pub(super) struct Disk {
     /// The names and the contents of the files, for each [`Version`].
     names: [Names; 2],
     contents: Vec<[Vec<u8>; 2]>,
+    /// The names that the program has deleted, with their files.
+    deleted: Vec<(PathBuf, Option<usize>)>,
     /// If true, only a sync of a directory saves its names, as POSIX says. If false, every sync saves all names, as on ext4.
     is_strict: bool,
 }
@@ -61,6 +63,7 @@ impl Disk {
         Self {
             names,
             contents,
+            deleted: Vec::new(),
             is_strict,
         }
     }
@@ -95,7 +98,7 @@ impl Disk {
                     names.insert(new.clone(), file);
                 }
             }
-            Change::Remove(name) => drop(names.remove(name)),
+            Change::Remove(name) => self.deleted.extend(names.remove_entry(name)),
             Change::Resize(file, length) => self.contents[*file][WRITTEN].resize(*length, 0),
             Change::Write {
                 file,
@@ -153,6 +156,29 @@ impl Disk {
             }
         }
         files
+    }
+
+    /// Returns a disk on which the deletions are saved, but not the other changes of names.
+    pub(super) fn with_deletions(&self) -> Self {
+        let mut disk = self.clone();
+        let is_deleted = |name: &PathBuf, file: Option<usize>| {
+            file.is_some() && self.deleted.contains(&(name.clone(), file))
+        };
+        disk.names[SYNCED].retain(|name, file| !is_deleted(name, *file));
+        disk
+    }
+
+    /// Returns the directories whose names have changed since their last sync, as a text.
+    pub(super) fn unsynced_directories(&self) -> String {
+        let [written, synced] = &self.names;
+        let changed = written
+            .keys()
+            .chain(synced.keys())
+            .filter(|name| written.get(*name) != synced.get(*name));
+        let directories: BTreeSet<_> = changed
+            .filter_map(|name| Some(format!("./{}", name.parent()?.display())))
+            .collect();
+        Vec::from_iter(directories).join(" and ")
     }
 
     /// Returns a line for the timeline. Call it before [`Self::apply`].

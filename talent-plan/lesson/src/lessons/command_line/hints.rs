@@ -52,7 +52,7 @@ pub(super) const TOMBSTONE: Hint = Hint {
 
 pub(super) const ESCAPE: Hint = Hint {
     question: "How does your program know where a key or a value ends? Can it tell an empty value from a removed key?",
-    idea: "A separator can also occur in the data. Write the length before each text, or use a format that escapes special characters, such as JSON.",
+    idea: "A separator can also occur in the data. Write the length before each text, or use a format that escapes special characters, such as JSON. Do not treat an empty value like a missing one.",
     solution: ("2/python/store.py", "def encode"),
 };
 
@@ -88,7 +88,7 @@ pub(super) const TORN_WRITE: Hint = Hint {
 
 pub(super) const DIRECTORY_SYNC: Hint = Hint {
     question: "You have synced the contents of the file. But where is its name stored?",
-    idea: "The name is stored in the directory. After you create or rename a file, open the directory \".\" like a file for reading, and sync it too.",
+    idea: "The name is stored in the directory. After you create or rename a file, open the directory that contains it (\".\" for the current one) like a file for reading, and sync it too. Do this before you delete old files.",
     solution: ("2/python/store.py", "def compact"),
 };
 

@@ -217,6 +217,8 @@ fn any_text(trial: &Trial) -> Outcome {
         let mut store = Store::empty(trial, why, hints::ESCAPE)?;
         store.set(key, value)?;
         store.get(key, &[Some(value)])?;
+        store.expect(&["rm", key], &[Reply::silent(0)])?;
+        store.get(key, &[None])?;
     }
     Ok(None)
 }
@@ -249,22 +251,16 @@ fn compaction(trial: &Trial) -> Outcome {
 }
 
 fn full_disk(trial: &Trial) -> Outcome {
-    let why = "`ulimit` limits the size of files, like a full disk. `set` may fail, but it must not report success for a value that it did not store.";
+    let why = "`ulimit` acts like a full disk. `set` may fail, but it must not exit with code 0 if it did not store the value.";
     let mut store = Store::empty(trial, why, hints::FULL_DISK)?;
     store.set("a", "1")?;
     let value = store::large(1);
-    let output = store.run_with_small_disk(&["set", "b", &value])?;
-    let allowed = [Some(value.as_str()), None];
-    store.get(
-        "b",
-        &allowed[..if output.status == Status::Code(0) {
-            1
-        } else {
-            2
-        }],
-    )?;
-    store.why = "a write failed because the disk was full. Now there is space, and the store must work again.".into();
+    if store.run_with_small_disk(&["set", "b", &value])?.status == Status::Code(0) {
+        store.get("b", &[Some(&value)])?;
+    }
+    store.why = "`ulimit` acts like a full disk, so a write may have stored only its first part. Afterwards, the store must work again.".into();
     store.hint = hints::TORN_WRITE;
+    store.get("b", &[Some(&value), None])?;
     store.set("c", "3")?;
     store.get("a", &[Some("1")])?;
     store.get("c", &[Some("3")])?;

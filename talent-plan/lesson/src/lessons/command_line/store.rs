@@ -167,8 +167,14 @@ impl<'a> Store<'a> {
         mut program: Command,
         arguments: &[&str],
     ) -> io::Result<Output> {
-        self.commands.push(self.command_line(arguments));
-        Process::run(program.args(arguments).current_dir(self.path()), TIME_LIMIT)
+        let output = Process::run(program.args(arguments).current_dir(self.path()), TIME_LIMIT)?;
+        let end = if output.stdout.len() > 1000 {
+            " | tail -c 20"
+        } else {
+            ""
+        };
+        self.commands.push(self.command_line(arguments) + end);
+        Ok(output)
     }
 
     /// Runs the program with a limit of 64 KiB on the size of files.
@@ -232,7 +238,11 @@ impl<'a> Store<'a> {
     pub(super) fn wrong_output(&mut self, expected: &str, output: &Output) -> Stop {
         let errors = last_lines(&output.stderr, 5, "standard error: ");
         let got = format!("{}, {}{errors}", shown(&output.stdout), output.status);
-        if let Some(last) = self.commands.last_mut() {
+        if let Some(last) = self
+            .commands
+            .last_mut()
+            .filter(|last| !last.ends_with("tail -c 20"))
+        {
             *last += "; echo \"exit code $?\"";
         }
         self.failure(expected, &got)

@@ -80,6 +80,11 @@ pub(super) const LESSONS: &[Lesson] = &[
                 run: one_server::step_down,
             },
             Stage {
+                name: "timer",
+                title: "One server: restarts its timeout",
+                run: one_server::timer,
+            },
+            Stage {
                 name: "one-leader",
                 title: "Cluster: elects one leader and keeps it",
                 run: |trial| scenarios::ONE_LEADER.judge(trial),

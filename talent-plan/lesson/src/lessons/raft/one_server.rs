@@ -1,5 +1,7 @@
 //! The stages that check one rule after another on a single server.
 
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
 
 use super::answer::{Outgoing, Role, log_size, long_command};
@@ -86,6 +88,43 @@ pub(super) fn step_down(trial: &Trial) -> Outcome {
     refusal["matchIndex"] = 0.into();
     server.receive(3, &refusal)?;
     server.expect_state(Role::Follower, 3, &rules::NEWER_TERM)?;
+    Ok(None)
+}
+
+pub(super) fn timer(trial: &Trial) -> Outcome {
+    let mut server = Script::start(trial, 3)?;
+    let mut timeouts = BTreeSet::new();
+    for _ in 0..10 {
+        let start = server.now;
+        server.time_out()?;
+        timeouts.insert(server.now - start);
+    }
+    let got = format!("ten timeouts, always {timeouts:?} ms");
+    server.expect(
+        timeouts.len() > 1,
+        "different timeouts",
+        &got,
+        &rules::TIMER,
+    )?;
+    // The server has voted for itself, so it refuses both requests.
+    let term = server.answer.term;
+    for _ in 0..11 {
+        server.receive(2, &append(1, EMPTY, &[], 0))?;
+        server.expect_vote(3, server.answer.term, EMPTY, false, &rules::ONE_VOTE)?;
+        server.wait(100, |_| false)?;
+    }
+    let has_timed_out = server.answer.term > term;
+    server.expect(
+        has_timed_out,
+        "a new election within 1100 ms",
+        "none",
+        &rules::TIMER,
+    )?;
+    server.elect()?;
+    let term = server.answer.term + 1;
+    server.receive(2, &vote(term, false))?;
+    server.wait(100, |_| false)?;
+    server.expect_state(Role::Follower, term, &rules::TIMER)?;
     Ok(None)
 }
 

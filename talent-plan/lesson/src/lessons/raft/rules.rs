@@ -29,6 +29,15 @@ pub(super) const ELECTION: Rule = Rule {
     },
 };
 
+pub(super) const TIMER: Rule = Rule {
+    why: "a server chooses a new random timeout when it starts an election, grants a vote, hears from the current leader, or stops being the leader; not when it refuses a request",
+    hint: Hint {
+        question: "In which places does your server choose its election timeout, and is it a new random time in each place?",
+        idea: "Write one function that sets `wake` to `now` plus a new random time. Call it in exactly the four cases of the rule. A former leader still has the short timer of its heartbeats.",
+        solution: ("2a/python/election.py", "def on_message("),
+    },
+};
+
 pub(super) const GRANT: Rule = Rule {
     why: "a server votes for the first candidate of a term that asks, also if this candidate asks again",
     hint: Hint {
@@ -66,7 +75,7 @@ pub(super) const OLDER_TERM: Rule = Rule {
 };
 
 pub(super) const MAJORITY: Rule = Rule {
-    why: "a candidate becomes leader exactly when more than half of all servers have voted for it in this term",
+    why: "a candidate becomes leader exactly when more than half of all servers have voted for it in this term; a reply that arrives twice is still one vote",
     hint: Hint {
         question: "Which replies does your candidate count? Can a reply be a refusal, be from an earlier election, or arrive twice?",
         idea: "Keep a set of the voters. Start each election with a set that contains only your own id. Add the sender of a reply only if the reply grants the vote and has your current term.",

@@ -19,7 +19,7 @@ pub(super) struct Script<'a> {
     process: JsonLines,
     /// The event `start`, without the disk.
     start: Value,
-    now: u64,
+    pub now: u64,
     pub disk: Disk,
     /// The latest answer.
     pub answer: Answer,
