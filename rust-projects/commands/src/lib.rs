@@ -65,7 +65,7 @@ pub use overlay::Overlay;
 pub use scripts::Scripts;
 pub use session::{
     Admitted, Connections, Decision, Endpoint, ExecSize, ServerInfo, Session, SessionContext,
-    SessionSummary, Topology,
+    SessionSummary, Topology, can_be_slow, check_exec_time, overload_refusal,
 };
 pub use version::{REDIS_VERSION, Version};
 pub use watch::{WatchTable, Watches};

@@ -42,7 +42,7 @@ impl Client {
         let namespace = address.namespace().to_owned();
         let (version, space) = worker.run(async move {
             let cluster = Arc::clone(&session.cluster);
-            let found = within(session.until, cluster.find_driver()).await;
+            let found = within(session.until, cluster.find_driver(session.until)).await;
             found.map_err(|failure| cluster.error(failure))?;
             let now = cluster.timestamp(session.until).await?;
             let mut space = Space::new(KEYSPACE, &namespace);

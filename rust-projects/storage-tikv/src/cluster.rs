@@ -22,6 +22,8 @@ use crate::timestamps::TimestampStream;
 
 /// Time limit for the first attempt of a request. A node that hangs is given up after this time.
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
+/// Time for which a new client waits for the other members after the first answer, to check that they belong to the same cluster.
+const OTHER_ANSWERS: Duration = Duration::from_secs(1);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_millis(128);
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -40,8 +42,10 @@ struct State {
     channels: HashMap<String, Channel>,
     /// The addresses of the members of the placement driver, from its last reply.
     members: Vec<String>,
-    /// The address of the placement driver's leader, and the id of the cluster.
-    driver: Option<(String, u64)>,
+    /// The id of the cluster that answered first. It never changes, because another cluster may later answer at a known address.
+    id: Option<u64>,
+    /// The address of the placement driver's leader.
+    driver: Option<String>,
     /// The stream to this leader.
     timestamps: Option<TimestampStream>,
     /// The addresses of the known stores, by their ids.
@@ -168,12 +172,13 @@ impl Cluster {
         Ok(channel)
     }
 
-    /// Returns the leader of the placement driver and the cluster's id. If they are unknown, asks all members and uses the first answer.
-    pub(crate) async fn find_driver(&self) -> Attempt<(String, u64)> {
+    /// Returns the leader of the placement driver and the cluster's id. If the leader is unknown, asks all members and uses the first answer
+    /// of this cluster. The first call fails if the members belong to different clusters, and may wait for them up to `until`.
+    pub(crate) async fn find_driver(&self, until: Instant) -> Attempt<(String, u64)> {
         let mut addresses = {
             let state = self.state();
-            if let Some(known) = &state.driver {
-                return Ok(known.clone());
+            if let Some(known) = state.driver.clone().zip(state.id) {
+                return Ok(known);
             }
             [self.address.nodes(), &state.members].concat()
         };
@@ -203,10 +208,19 @@ impl Cluster {
                 Err(status) => failure = status.into(),
                 Ok(found) => {
                     if let Some(leader) = found.leader.as_ref().and_then(address_of) {
-                        let driver = (leader, found.header.unwrap_or_default().cluster_id);
+                        let id = found.header.unwrap_or_default().cluster_id;
+                        if self.state().id.is_none() {
+                            check_same_cluster(&address, id, &mut questions, until).await?;
+                        }
                         let mut state = self.state();
+                        if *state.id.get_or_insert(id) != id {
+                            failure = Failure::Temporary(format!(
+                                "{address} now belongs to another cluster"
+                            ));
+                            continue;
+                        }
                         state.members = found.members.iter().filter_map(address_of).collect();
-                        return Ok(state.driver.insert(driver).clone());
+                        return Ok((state.driver.insert(leader).clone(), id));
                     }
                 }
             }
@@ -223,7 +237,7 @@ impl Cluster {
         let mut pauses = Pauses::default();
         loop {
             let attempt = async {
-                let (address, cluster_id) = self.find_driver().await?;
+                let (address, cluster_id) = self.find_driver(until).await?;
                 let header = pd::RequestHeader {
                     cluster_id,
                     sender_id: 0,
@@ -237,7 +251,7 @@ impl Cluster {
             {
                 let mut state = self.state();
                 state.timestamps = None;
-                if let Some((address, _)) = state.driver.take() {
+                if let Some(address) = state.driver.take() {
                     state.channels.remove(&address);
                 }
             }
@@ -274,7 +288,7 @@ impl Cluster {
         if let Some(route) = self.known_route(key) {
             return Ok(route);
         }
-        let find = |mut driver: PdClient<Channel>, header| async move {
+        let find = |mut driver: PdClient<Channel>, header: Option<pd::RequestHeader>| async move {
             let region_key = memcomparable_key(key).into();
             let request = pd::GetRegionRequest {
                 header,
@@ -318,6 +332,7 @@ impl Cluster {
                     region_id: region.id,
                     region_epoch: region.region_epoch,
                     peer: Some(leader),
+                    cluster_id: header.unwrap_or_default().cluster_id,
                     ..kv::Context::default()
                 },
                 channel: self.channel(&address)?,
@@ -405,6 +420,27 @@ impl Cluster {
     pub(crate) fn single_attempt(until: Instant) -> Instant {
         until.min(Instant::now() + ATTEMPT)
     }
+}
+
+/// Fails if one of the remaining `answers` has another cluster id than `id`, which the member at `first` has sent.
+async fn check_same_cluster(
+    first: &str,
+    id: u64,
+    answers: &mut JoinSet<(String, Sent<pd::GetMembersResponse>)>,
+    until: Instant,
+) -> Attempt<()> {
+    // Leave time for the requests that follow.
+    let now = Instant::now();
+    let until = now + OTHER_ANSWERS.min(until.saturating_duration_since(now) / 2);
+    while let Ok(Some(Ok((address, answer)))) = timeout_at(until, answers.join_next()).await {
+        let header = answer.ok().and_then(|answer| answer.into_inner().header);
+        if header.is_some_and(|header| header.error.is_none() && header.cluster_id != id) {
+            return Err(Failure::Permanent(format!(
+                "{first} and {address} belong to different clusters: pass only addresses of one cluster"
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// Returns true if the server has accepted the connection, but has not replied with gRPC.

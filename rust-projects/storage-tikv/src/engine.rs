@@ -22,7 +22,7 @@ use crate::view::{View, failed};
 use crate::write::{Commit, Outcome};
 
 /// Longest key in bytes. TiKV's limit is 8 KiB for the encoded key, which is longer and includes the namespace.
-pub(crate) const MAX_KEY_BYTES: usize = 4 << 10;
+pub const MAX_KEY_BYTES: usize = 4 << 10;
 /// Longest value in bytes: a pair must fit in a reply, which is shorter than 4 MiB.
 const MAX_VALUE_BYTES: usize = 3 << 20;
 /// Largest batch in bytes. The client keeps it in memory, and must commit it before its locks expire.
@@ -73,7 +73,7 @@ impl Changes {
         changes.check().map(|()| changes)
     }
 
-    /// Checks that the changes are small enough for one batch.
+    /// Checks that the writes and locks are small enough for one batch.
     ///
     /// # Errors
     /// [`Error::TooManyKeys`], [`Error::BatchTooLarge`].
@@ -82,7 +82,7 @@ impl Changes {
             .locks
             .iter()
             .filter(|key| !self.writes.contains_key(*key));
-        if self.writes.len() + only_locked.count() > MAX_BATCH_KEYS {
+        if self.writes.len() + only_locked.clone().count() > MAX_BATCH_KEYS {
             return Err(Error::TooManyKeys {
                 max: MAX_BATCH_KEYS,
             });
@@ -91,7 +91,7 @@ impl Changes {
             .writes
             .iter()
             .map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len));
-        match sizes.sum() {
+        match sizes.chain(only_locked.map(Bytes::len)).sum() {
             ..=MAX_BATCH_BYTES => Ok(()),
             len => Err(Error::BatchTooLarge {
                 len,

@@ -62,7 +62,7 @@ pub use address::{Address, AddressError};
 pub use location::{Location, LocationError};
 #[cfg(feature = "client")]
 pub use {
-    engine::{Changes, MAX_BATCH_KEYS, Options, TikvEngine},
+    engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine},
     percolator::Timestamp,
     view::View,
 };

@@ -39,13 +39,14 @@ use wire::{Protocol, Reply};
 
 use crate::watch::Watches;
 use crate::{Command, CommandId, CommandKind, Context, Database, Result, Version, WatchTable};
-use overload::{Allowance, can_be_slow, within};
+use overload::{Allowance, within};
 use subscriptions::Subscriptions;
 use transaction::Transaction;
 
+pub use overload::{can_be_slow, refusal as overload_refusal};
 pub use summary::SessionSummary;
 pub use topology::{Endpoint, Topology};
-pub use transaction::ExecSize;
+pub use transaction::{ExecSize, check_exec_time};
 
 /// The server's next action after a command.
 #[derive(Debug, Clone, PartialEq)]

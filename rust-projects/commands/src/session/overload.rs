@@ -14,14 +14,15 @@ const SIZE_FACTOR: usize = 16;
 /// Number of bytes added to the size of each record, to account for the time that a read takes.
 const RECORD_BYTES: usize = 256;
 
-pub(super) fn refusal() -> Reply {
+/// Returns the reply to a request that is refused because it has waited too long.
+pub fn refusal() -> Reply {
     Reply::error(
         "BUSY the request has waited too long for slow requests of other clients; nothing was done, try again later",
     )
 }
 
 /// Returns true for scripts, for commands with patterns, and for the commands that work on all keys, all connections or all settings.
-pub(super) fn can_be_slow(command: &Command<'_>) -> bool {
+pub fn can_be_slow(command: &Command<'_>) -> bool {
     match command.name() {
         "CLIENT" => [b"LIST", b"KILL"]
             .iter()

@@ -156,13 +156,9 @@ impl Session {
             Vec::new(),
             ExecSize::new(env.context.max_reply_bytes, env.context.limits.batch_bytes),
         );
-        let deadline = (env.clock)() + MAX_TIME;
+        let began = (env.clock)();
         for args in requests {
-            if (env.clock)() > deadline {
-                return Err(Stop::Refuse(Reply::error(format!(
-                    "ERR the transaction took more than {MAX_TIME:?}; nothing was done, send fewer commands at a time"
-                ))));
-            }
+            check_exec_time((env.clock)().saturating_sub(began)).map_err(Stop::Refuse)?;
             let before = batch.len();
             let context = Context {
                 reader: &overlay,
@@ -188,6 +184,19 @@ impl Session {
         }
         Ok(Reply::Array(replies))
     }
+}
+
+/// Checks that a transaction that has run for `elapsed` may start another command.
+///
+/// # Errors
+/// The reply to EXEC if the transaction has taken too long.
+pub fn check_exec_time(elapsed: Duration) -> std::result::Result<(), Reply> {
+    if elapsed <= MAX_TIME {
+        return Ok(());
+    }
+    Err(Reply::error(format!(
+        "ERR the transaction took more than {MAX_TIME:?}; nothing was done, send fewer commands at a time"
+    )))
 }
 
 /// The size of the replies and changes of a transaction. Check it after each request: short requests such as APPEND and GET can produce large

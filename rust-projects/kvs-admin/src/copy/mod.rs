@@ -9,7 +9,7 @@ mod sled;
 use std::cmp::Ordering;
 use std::fmt;
 use std::path::PathBuf;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::Database;
@@ -29,7 +29,7 @@ const BATCH_KEYS: usize = 1024;
 const BATCH_BYTES: usize = 512 << 10;
 /// Number of keys in a range for which the comparison reports a checksum.
 const RANGE_KEYS: u64 = 100_000;
-/// A key may be missing on one side if it expires within this time, because the clocks of the two sides can differ.
+/// Maximum difference between the clocks of source and target. A key may be missing on one side if it expires within this time.
 const CLOCK_TOLERANCE: Duration = Duration::from_secs(5);
 
 const HELP: &str = "\
@@ -143,6 +143,34 @@ fn unfinished_source() -> Failure {
     Failure::Copy("the source contains an unfinished copy: finish that one first".into())
 }
 
+fn unfinished_target(to: &Place, earlier: &Progress) -> Failure {
+    let at = earlier.at.map_or(String::new(), |at| format!(" --at {at}"));
+    Failure::Copy(format!(
+        "{to} contains an unfinished copy: continue it with --from {}{at}, or choose another target",
+        earlier.from
+    ))
+}
+
+/// Fails if the clocks differ, because keys would expire at the wrong time or at once. `target` is `None` for a new directory.
+fn check_clocks(source: &mut Opened, target: Option<&mut Opened>) -> Result<(), Failure> {
+    // The source is asked twice, so that a slow reply does not look like a difference.
+    let before = source.now_ms()?;
+    let other = target.map_or_else(|| Ok(place::wall_ms()), Opened::now_ms)?;
+    let after = source.now_ms()?;
+    let difference = Duration::from_millis(
+        before
+            .saturating_sub(other)
+            .max(other.saturating_sub(after)),
+    );
+    if difference <= CLOCK_TOLERANCE {
+        return Ok(());
+    }
+    Err(Failure::Copy(format!(
+        "the clocks of source and target differ by {} s, so keys would expire at the wrong time: correct the wrong clock; a directory uses the clock of this machine",
+        difference.as_secs()
+    )))
+}
+
 pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     let password = options
         .password_file
@@ -170,13 +198,7 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         {
             earlier.at
         }
-        Some(earlier) => {
-            let at = earlier.at.map_or(String::new(), |at| format!(" --at {at}"));
-            return Err(Failure::Copy(format!(
-                "{to} contains an unfinished copy: continue it with --from {}{at}, or choose another target",
-                earlier.from
-            )));
-        }
+        Some(earlier) => return Err(unfinished_target(to, earlier)),
         None if has_keys => {
             return Err(Failure::Copy(format!(
                 "{to} already contains keys: choose an empty target"
@@ -184,18 +206,20 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         }
         None => options.at,
     };
+    check_clocks(&mut source, target.as_mut())?;
     let mut report = Report {
         at: source.freeze(at)?,
         was_resumed: progress.is_some(),
         ..Report::default()
     };
+    if progress.is_none() && source.pairs(None).next().transpose()?.is_none() {
+        source.close()?;
+        return Err(Failure::Copy(format!(
+            "{from} has no keys: check --from and --at"
+        )));
+    }
     let mut target = target.map_or_else(open_target, Ok)?;
-    let after = progress.and_then(
-        |Progress {
-             last: (number, key),
-             ..
-         }| Some((Database::new(number)?, key)),
-    );
+    let after = progress.and_then(|Progress { last, .. }| Some((Database::new(last.0)?, last.1)));
     transfer(&mut source, &mut target, after, |last| Progress {
         from: from.clone(),
         at: report.at,
@@ -251,6 +275,7 @@ fn transfer(
 
 /// Reads both sides, and fails at the first key that differs. Counts the keys in `report`.
 fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Result<(), Failure> {
+    let (began, began_at) = (Instant::now(), Duration::from_millis(source.now_ms()?));
     let (mut line, mut source) = (Line::new("compare:"), source.pairs(None));
     let mut target = target
         .pairs(None)
@@ -276,9 +301,8 @@ fn compare(source: &mut Opened, target: &mut Opened, report: &mut Report) -> Res
             other.value == pair.value
                 && Duration::from_millis(expiries[0].abs_diff(expiries[1])) <= CLOCK_TOLERANCE
         };
-        let has_expired = |at| {
-            Duration::from_millis(at) <= UNIX_EPOCH.elapsed().unwrap_or_default() + CLOCK_TOLERANCE
-        };
+        let has_expired =
+            |at| Duration::from_millis(at) <= began_at + began.elapsed() + CLOCK_TOLERANCE;
         match order {
             Ordering::Equal if copied.as_ref().is_some_and(is_same) => report.add(pair),
             Ordering::Less | Ordering::Greater if pair.expires_at_ms.is_some_and(has_expired) => {}

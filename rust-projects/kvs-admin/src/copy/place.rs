@@ -93,7 +93,7 @@ pub(super) enum Opened {
     Cluster(TikvEngine, LocalState, Option<View>),
 }
 
-fn wall_ms() -> u64 {
+pub(super) fn wall_ms() -> u64 {
     UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as u64
 }
 
@@ -160,6 +160,15 @@ impl Opened {
         Ok(Some(frozen.insert(view).timestamp().0))
     }
 
+    /// Returns the Unix time by which the keys of this place expire, in milliseconds.
+    pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
+        match self {
+            Self::Server(server) => server.now_ms(),
+            Self::Cluster(engine, ..) => Ok(engine.view()?.timestamp().physical_ms()),
+            Self::Directory(..) | Self::Sled(_) => Ok(wall_ms()),
+        }
+    }
+
     pub(super) fn close(self) -> Result<(), Failure> {
         match self {
             Self::Directory(engine, _) => Ok(engine.close()?),
@@ -177,7 +186,12 @@ impl Opened {
                 Ok(engine) => directory_pairs(engine, after),
                 Err(failure) => Box::new(std::iter::once(Err(failure))),
             },
-            Self::Cluster(engine, _, None) => stored_pairs(engine, StoreTime::at(wall_ms()), after),
+            Self::Cluster(engine, _, None) => match engine.view() {
+                Ok(view) => {
+                    stored_pairs(engine, StoreTime::at(view.timestamp().physical_ms()), after)
+                }
+                Err(error) => Box::new(std::iter::once(Err(error.into()))),
+            },
             Self::Cluster(_, _, Some(view)) => {
                 let (view, mut kept) = (&*view, Instant::now());
                 let pairs =
@@ -195,25 +209,30 @@ impl Opened {
 
     /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets an error reply.
     pub(super) fn execute(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
-        let (engine, local): (&dyn Engine, _) = match self {
+        let (now_ms, engine, local): (_, &dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
-            Self::Directory(engine, local) => (engine, &*local),
-            Self::Sled(directory) => (directory.open_new_copy()?, &LocalState::default()),
-            Self::Cluster(engine, local, _) => (engine, &*local),
+            Self::Directory(engine, local) => (wall_ms(), engine, &*local),
+            Self::Sled(directory) => (
+                wall_ms(),
+                directory.open_new_copy()?,
+                &LocalState::default(),
+            ),
+            Self::Cluster(engine, local, _) => {
+                (engine.view()?.timestamp().physical_ms(), engine, &*local)
+            }
         };
         let (mut overlay, mut batch, mut database) =
             (Overlay::new(engine), Batch::new(), Database::default());
         let limits = engine.limits();
         // A long value is stored in chunks, so only the size of a batch limits it.
         let limits = Limits {
-            value_bytes: limits.value_bytes.max(limits.batch_bytes / 8 * 7),
+            value_bytes: limits
+                .value_bytes
+                .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
             ..limits
         };
-        let (version, now, mut replies) = (
-            commands::Version::LATEST,
-            StoreTime::at(wall_ms()),
-            Vec::new(),
-        );
+        let (version, now, mut replies) =
+            (commands::Version::LATEST, StoreTime::at(now_ms), Vec::new());
         for command in requests.iter().flat_map(|args| Command::parse(args)) {
             let context = Context {
                 reader: &overlay,
@@ -341,6 +360,23 @@ impl Server {
             Some(Reply::Error(text)) => Err(self.failure(text)),
             _ => Ok(replies),
         }
+    }
+
+    fn now_ms(&mut self) -> Result<u64, Failure> {
+        let number = |text: &Bytes| {
+            str::from_utf8(text)
+                .ok()?
+                .parse::<u32>()
+                .ok()
+                .map(u64::from)
+        };
+        if let [Reply::Array(parts)] = &self.pipeline(&[vec!["TIME".into()]])?[..]
+            && let [Reply::Bulk(seconds), Reply::Bulk(micros)] = &parts[..]
+            && let Some((seconds, micros)) = number(seconds).zip(number(micros))
+        {
+            return Ok(seconds * 1000 + micros / 1000);
+        }
+        Err(self.failure(&"unexpected reply to TIME"))
     }
 
     fn transaction(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {

@@ -135,6 +135,11 @@ impl RemoteHandler {
             {
                 break;
             }
+            // A task without keys may be slow, so it must not enter the queue of a key.
+            let has_keys = |task: &Task| task.heads().next().is_some();
+            if !has_keys(task) && tasks.first().is_some_and(|first| has_keys(first)) {
+                break;
+            }
             tasks.push(Arc::clone(task));
         }
         tasks
@@ -212,17 +217,16 @@ impl RemoteHandler {
         };
         for database in databases {
             let run = async |args: Vec<Bytes>| {
-                let tasks = vec![Arc::new(Task::single(database, args))];
-                Some(
-                    queues::submit(&self.server, self.client.id(), tasks)
-                        .await?
-                        .pop()?
-                        .reply,
-                )
+                let tasks = [Arc::new(Task::single(database, args))];
+                queues::submit(&self.server, self.client.id(), &tasks)
+                    .await?
+                    .pop()
             };
             let mut cursor = Bytes::from("0");
             loop {
-                let page = run(vec!["SCAN".into(), cursor, "COUNT".into(), "100".into()]).await?;
+                let page = run(vec!["SCAN".into(), cursor, "COUNT".into(), "100".into()])
+                    .await?
+                    .reply;
                 let Reply::Array(parts) = &page else {
                     return Some(failed(page));
                 };
@@ -236,11 +240,16 @@ impl RemoteHandler {
                         None
                     }
                 });
-                let args: Vec<_> = [Bytes::from("DEL")].into_iter().chain(keys).collect();
-                if args.len() > 1
-                    && let error @ Reply::Error(_) = run(args).await?
-                {
-                    return Some(failed(error));
+                let keys: Vec<_> = keys.collect();
+                let mut groups = vec![&keys[..]];
+                while let Some(group) = groups.pop().filter(|group| !group.is_empty()) {
+                    let done = run([&["DEL".into()], group].concat()).await?;
+                    // Long values have many records.
+                    if done.is_too_large && group.len() > 1 {
+                        groups.extend(group.chunks(group.len().div_ceil(2)));
+                    } else if let Reply::Error(_) = done.reply {
+                        return Some(failed(done.reply));
+                    }
                 }
                 cursor = next.clone();
                 if cursor == "0" {
@@ -255,8 +264,8 @@ impl RemoteHandler {
     async fn step(&mut self, replies: &mut Vec<u8>) -> Option<Next> {
         let (tasks, began) = (self.next_tasks(), coarse_time());
         let mut results = Vec::new().into_iter();
-        if let Some(first) = tasks.first().cloned() {
-            results = queues::submit(&self.server, self.client.id(), tasks)
+        if let Some(first) = tasks.first() {
+            results = queues::submit(&self.server, self.client.id(), &tasks)
                 .await?
                 .into_iter();
             let args = first.requests.first().map_or(&[][..], Vec::as_slice);
@@ -267,6 +276,7 @@ impl RemoteHandler {
                 coarse_time() - began,
             );
         }
+        drop(tasks);
         while let Some(mut step) = self
             .steps
             .pop_front_if(|step| results.len() > 0 || !matches!(step.action, Action::Run(_)))

@@ -5,7 +5,8 @@
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Instant;
 
 use tokio::sync::oneshot;
 
@@ -27,7 +28,9 @@ struct QueueId {
 
 /// Consecutive tasks of one client.
 struct Job {
-    tasks: Vec<Arc<Task>>,
+    /// The connection owns the tasks. If the server closes it, their memory is freed, and they are not executed.
+    tasks: Vec<Weak<Task>>,
+    queued_at: Instant,
     results: oneshot::Sender<Vec<Done>>,
 }
 
@@ -78,7 +81,7 @@ fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
 pub(super) async fn submit(
     server: &Arc<Server>,
     client: u64,
-    tasks: Vec<Arc<Task>>,
+    tasks: &[Arc<Task>],
 ) -> Option<Vec<Done>> {
     let id = queue_of(server, client, &tasks[0]);
     let (results, receiver) = oneshot::channel();
@@ -89,7 +92,11 @@ pub(super) async fn submit(
             tokio::task::spawn_blocking(move || serve(&server, id));
             VecDeque::new()
         });
-        queue.push_back(Job { tasks, results });
+        queue.push_back(Job {
+            tasks: tasks.iter().map(Arc::downgrade).collect(),
+            queued_at: Instant::now(),
+            results,
+        });
     }
     receiver.await.ok()
 }
@@ -97,15 +104,21 @@ pub(super) async fn submit(
 /// Executes transactions until the queue is empty.
 fn serve(server: &Server, id: QueueId) {
     loop {
-        let jobs = server.queues.take(id);
+        let mut jobs = server.queues.take(id);
         if jobs.is_empty() {
             return;
         }
-        let tasks: Vec<_> = jobs
-            .iter()
-            .flat_map(|job| &job.tasks)
-            .map(Arc::as_ref)
-            .collect();
+        let mut tasks = Vec::new();
+        jobs.retain(|job| {
+            let waited = job.queued_at.elapsed();
+            let own = job.tasks.iter().map(|task| Some((task.upgrade()?, waited)));
+            own.collect::<Option<Vec<_>>>()
+                .map(|own| tasks.extend(own))
+                .is_some()
+        });
+        if tasks.is_empty() {
+            continue;
+        }
         // A panic must not block the queue for ever. It closes the connections of this transaction.
         let Ok(results) = catch_unwind(AssertUnwindSafe(|| execute(server, &tasks))) else {
             continue;

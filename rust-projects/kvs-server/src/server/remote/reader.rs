@@ -6,7 +6,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use bytes::Bytes;
 use commands::{Database, keyspace};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
-use storage_tikv::{MAX_BATCH_KEYS, View};
+use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
@@ -54,6 +54,10 @@ fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
 
 impl Reader for TransactionReader<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        // Such a key cannot exist, and keeping it would take memory.
+        if key.len() > MAX_KEY_BYTES {
+            return Ok(None);
+        }
         let (state, key) = (&mut *lock(&self.state), Bytes::copy_from_slice(key));
         if !state.cache.contains_key(&key) {
             if state.cached_bytes > MAX_CACHED_BYTES {

@@ -4,10 +4,13 @@
 //! the write of the other one.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Command, CommandKind, Context, Database, Overlay, Scripts, keyspace};
+use resp_server::overload::MAX_WAIT;
 use scripting::Interpreter;
 use storage::{Batch, Error, Reader};
 use storage_tikv::{Changes, Timestamp, View};
@@ -16,9 +19,12 @@ use wire::Reply;
 use super::reader::TransactionReader;
 use super::{GC_AGE, Server};
 
-/// Number of keys, and size of the changes and replies in bytes, at which a transaction takes no further task.
+/// Number of keys, and size of the changes, locks and replies in bytes, at which a transaction takes no further task.
 const FULL_KEYS: usize = 1024;
 const FULL_BYTES: usize = 1 << 20;
+/// Time of the tasks that can be slow at which a transaction takes no further task. Other tasks do not count: they mostly wait for the
+/// cluster, and smaller transactions would make a slow cluster even slower.
+const FULL_TIME: Duration = Duration::from_millis(50);
 
 thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
@@ -50,6 +56,11 @@ impl Task {
 
     pub(super) fn writes(&self) -> bool {
         self.commands().any(|command| command.is_write())
+    }
+
+    fn can_be_slow(&self) -> bool {
+        self.commands()
+            .any(|command| commands::can_be_slow(&command))
     }
 
     /// Returns the engine keys of the heads that the task will probably read.
@@ -121,8 +132,9 @@ impl Done {
     }
 }
 
-/// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results.
-pub(super) fn execute(server: &Server, tasks: &[&Task]) -> Vec<Done> {
+/// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
+/// comes with the time for which it has waited.
+pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<Done> {
     let mut count = tasks.len();
     let result = server.engine.transact(|view| {
         server.attempts.add(1);
@@ -130,7 +142,7 @@ pub(super) fn execute(server: &Server, tasks: &[&Task]) -> Vec<Done> {
             view,
             tasks
                 .iter()
-                .flat_map(|task| task.heads())
+                .flat_map(|(task, _)| task.heads())
                 .take(64 * FULL_KEYS),
         );
         let mut transaction = Transaction {
@@ -140,10 +152,11 @@ pub(super) fn execute(server: &Server, tasks: &[&Task]) -> Vec<Done> {
             overlay: Overlay::new(&reader),
             changes: Changes::default(),
             bytes: 0,
+            slow_time: Duration::ZERO,
         };
         let mut results = Vec::new();
-        for task in tasks {
-            results.push(match transaction.add(task) {
+        for (task, waited) in tasks {
+            results.push(match transaction.add(task, *waited) {
                 Ok(reply) => Done {
                     reply,
                     at: Some(view.timestamp()),
@@ -200,8 +213,10 @@ struct Transaction<'a> {
     /// The data with the changes of the tasks so far.
     overlay: Overlay<'a>,
     changes: Changes,
-    /// Size of the changes and replies so far.
+    /// Size of the changes, locks and replies so far.
     bytes: usize,
+    /// Time that the tasks that can be slow have taken so far.
+    slow_time: Duration,
 }
 
 impl Transaction<'_> {
@@ -211,11 +226,15 @@ impl Transaction<'_> {
 
     fn is_full(&self) -> bool {
         self.bytes >= FULL_BYTES
+            || self.slow_time >= FULL_TIME
             || self.changes.writes.len() + self.changes.locks.len() >= FULL_KEYS
     }
 
     /// Executes a task, and adds its changes. After an error, the transaction is unchanged.
-    fn add(&mut self, task: &Task) -> commands::Result<Reply> {
+    fn add(&mut self, task: &Task, waited: Duration) -> commands::Result<Reply> {
+        if waited > MAX_WAIT && task.can_be_slow() {
+            return Ok(commands::overload_refusal());
+        }
         let result = SCRIPTS.with(|scripts| {
             let result = self.run(task, scripts);
             scripts.end_request();
@@ -232,13 +251,14 @@ impl Transaction<'_> {
         }
         self.bytes +=
             batch.ops().iter().map(keyspace::op_bytes).sum::<usize>() + reply.memory_bytes();
+        self.bytes += changes.locks.iter().map(Bytes::len).sum::<usize>();
         self.overlay.apply(batch.ops());
         self.changes.writes.extend(changes.writes);
         self.changes.locks.extend(changes.locks);
         Ok(reply)
     }
 
-    fn run(&self, task: &Task, scripts: &Interpreter) -> commands::Result<(Reply, Batch)> {
+    fn run(&mut self, task: &Task, scripts: &Interpreter) -> commands::Result<(Reply, Batch)> {
         if let Some(watched) = &task.watched
             && !self.are_unchanged(watched)?
         {
@@ -250,10 +270,27 @@ impl Transaction<'_> {
                 .take(FULL_KEYS)
                 .try_for_each(|key| self.overlay.get(&key).map(drop))?;
         }
+        let began = Instant::now();
+        let result = self.run_commands(task, scripts, began);
+        if task.can_be_slow() {
+            self.slow_time += began.elapsed();
+        }
+        result
+    }
+
+    fn run_commands(
+        &self,
+        task: &Task,
+        scripts: &Interpreter,
+        began: Instant,
+    ) -> commands::Result<(Reply, Batch)> {
         let (mut overlay, mut batch, mut database) =
             (Overlay::new(&self.overlay), Batch::new(), task.database);
         let (mut replies, mut size) = (Vec::new(), self.server.exec_size());
         for command in task.commands() {
+            if let Err(refusal) = commands::check_exec_time(began.elapsed()) {
+                return Ok((refusal, Batch::new()));
+            }
             let context = Context {
                 scripts: Some(scripts),
                 database,

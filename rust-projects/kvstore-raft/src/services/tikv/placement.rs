@@ -57,6 +57,11 @@ impl PlacementService {
         }
     }
 
+    fn check(&self, header: Option<pb::RequestHeader>) -> Result<(), Failure> {
+        let asked = header.unwrap_or_default().cluster_id;
+        check_cluster(&self.store.shared().look(), asked)
+    }
+
     fn header_with(&self, kind: ErrorType, message: String) -> ResponseHeader {
         ResponseHeader {
             error: Some(pb::Error {
@@ -158,6 +163,7 @@ impl PlacementService {
         &self,
         header: &mut Option<pb::RequestHeader>,
     ) -> Result<Option<PdClient<Channel>>, Status> {
+        self.check(*header)?;
         let sender = &mut header.get_or_insert_default().sender_id;
         let was_passed_on = std::mem::replace(sender, PASSED_ON) == PASSED_ON;
         match forward::way(&self.store, Instant::now() + PATIENCE).await {
@@ -173,6 +179,20 @@ pub(super) fn cluster_id(view: &ClusterState) -> u64 {
     let drawn = view.identity.cluster.unwrap_or_default();
     // Some clients read the id as a signed number, so it has only 63 bits. It is never 0, because 0 means that there is no id.
     (drawn as u64 & i64::MAX as u64).max(1)
+}
+
+/// Refuses a request for another cluster, because the ids of stores and regions are the same in all clusters. A client may send 0 for no id.
+pub(super) fn check_cluster(view: &ClusterState, asked: u64) -> Result<(), Failure> {
+    let own = cluster_id(view);
+    if asked == 0 || asked == own {
+        return Ok(());
+    }
+    Err(Failure::Region(Box::new(proto::tikv::errorpb::Error {
+        message: format!(
+            "the request is for cluster {asked}, but this node belongs to cluster {own}"
+        ),
+        ..Default::default()
+    })))
 }
 
 pub(super) fn member(view: &ClusterState, node: NodeId, known: &Member) -> pb::Member {
@@ -236,6 +256,7 @@ impl Pd for PlacementService {
         &self,
         request: Request<pb::GetRegionRequest>,
     ) -> Done<pb::GetRegionResponse> {
+        self.check(request.get_ref().header)?;
         let key = request.into_inner().region_key;
         self.region("with this key".into(), |all| regions::with_key(all, &key))
             .await
@@ -320,6 +341,7 @@ impl Pd for PlacementService {
     }
 
     async fn get_store(&self, request: Request<pb::GetStoreRequest>) -> Done<pb::GetStoreResponse> {
+        self.check(request.get_ref().header)?;
         let id = request.into_inner().store_id;
         let found = {
             let view = self.store.shared().look();
@@ -461,15 +483,17 @@ async fn give_timestamps(
             tokio::time::sleep_until(until).await;
         }
         let counts = tokio::select! {
-            counts = next_counts(&mut requests) => counts,
+            counts = next_counts(&service, &mut requests) => counts,
             () = shared.until(|view| view.standing.leader != Some(node)) => {
                 let _ = sender.send(Err(ended())).await;
                 return;
             }
         };
-        if counts.is_empty() {
-            return;
-        }
+        let counts = match counts {
+            Ok(counts) if counts.is_empty() => return,
+            Ok(counts) => counts,
+            Err(failure) => return drop(sender.send(Err(failure.into())).await),
+        };
         // A single request is not delayed.
         pause_until = (counts.len() > 1).then(|| Instant::now() + PACE);
         let responses = match service.store.timestamps(&counts).await {
@@ -492,7 +516,10 @@ async fn give_timestamps(
 
 /// Waits for a request. Returns the number of timestamps that it asks for, and the numbers of all requests that have already arrived. Keeps
 /// nothing else, because a request may contain long texts. Returns an empty list if the client has closed the stream.
-async fn next_counts(requests: &mut Streaming<pb::TsoRequest>) -> Vec<u64> {
+async fn next_counts(
+    service: &PlacementService,
+    requests: &mut Streaming<pb::TsoRequest>,
+) -> Result<Vec<u64>, Failure> {
     let mut together = Vec::new();
     while together.len() < MAX_TOGETHER {
         let next = tokio::select! {
@@ -501,12 +528,15 @@ async fn next_counts(requests: &mut Streaming<pb::TsoRequest>) -> Vec<u64> {
             () = std::future::ready(()), if !together.is_empty() => break,
         };
         match next {
-            Ok(Some(request)) => together.push(u64::from(request.count).clamp(1, MAX_BATCH)),
+            Ok(Some(request)) => {
+                service.check(request.header)?;
+                together.push(u64::from(request.count).clamp(1, MAX_BATCH));
+            }
             // The stream has ended. Return the requests that arrived before; the next call returns an empty list.
             Ok(None) | Err(_) => break,
         }
     }
-    together
+    Ok(together)
 }
 
 fn timestamps(service: &PlacementService, given: Timestamps) -> pb::TsoResponse {

@@ -15,6 +15,7 @@ use storage::{Direction, KeyRange};
 
 use super::MAX_REPLY_BYTES;
 use super::convert::range;
+use super::placement::check_cluster;
 use super::regions::{self, Region, peer};
 use super::store::{Failure, Store};
 use crate::node::cluster_state::ClusterState;
@@ -118,6 +119,7 @@ impl Admission {
         let view = store.shared().look();
         let context =
             context.ok_or_else(|| Failure::Invalid("the request has no context".into()))?;
+        check_cluster(&view, context.cluster_id)?;
         let refuse = |error| Err(Failure::Region(Box::new(error)));
         let own = view.identity.node;
         let asked = context.peer.as_ref().map_or(0, |peer| peer.store_id);
