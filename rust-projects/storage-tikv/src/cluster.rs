@@ -234,7 +234,7 @@ impl Cluster {
         until: Instant,
         send: impl Fn(PdClient<Channel>, Option<pd::RequestHeader>) -> F,
     ) -> Result<T> {
-        let mut pauses = Pauses::default();
+        let (mut pauses, mut earlier) = (Pauses::default(), None);
         loop {
             let attempt = async {
                 let (address, cluster_id) = self.find_driver(until).await?;
@@ -256,8 +256,11 @@ impl Cluster {
                 }
             }
             if !matches!(failure, Failure::Temporary(_)) || !pauses.wait(until).await {
-                return Err(self.error(failure));
+                // If the time limit has ended this attempt, the one before it shows the cause.
+                let earlier = earlier.filter(|_| Instant::now() >= until);
+                return Err(self.error(earlier.unwrap_or(failure)));
             }
+            earlier = Some(failure);
         }
     }
 

@@ -108,6 +108,13 @@ pub(crate) struct Dispatcher {
 }
 
 impl Dispatcher {
+    /// Counts `bytes` as memory of requests until the result is dropped. Returns `None` if there is no room for them.
+    pub(crate) fn reserve(&self, bytes: usize) -> Option<impl Send + use<>> {
+        let reservation = Reservation::new(&self.connection);
+        reservation.raise(bytes, self.max_bytes / 4 * 3).ok()?;
+        Some(reservation)
+    }
+
     /// Calls the gRPC method `path` with an encoded message, and returns the encoded reply. The message is counted at once, and the reply
     /// until it is dropped.
     pub(crate) fn call(

@@ -14,6 +14,8 @@ use crate::base::request_memory::{self, Dispatcher};
 
 /// Maximum number of requests of one stream that are in progress or whose replies are not sent yet. Further requests wait.
 const MAX_RUNNING: usize = 1024;
+/// Memory of the task of one request. It stays allocated until the reply is collected, also if the request was refused.
+const TASK_BYTES: usize = 8 << 10;
 /// Size in bytes at which no further reply is added to a message.
 const MESSAGE_BYTES: usize = 64 << 10;
 
@@ -93,11 +95,17 @@ async fn answer_all(
     let mut waiting = Vec::new().into_iter().zip(Vec::<Bytes>::new());
     let mut is_open = true;
     while is_open || !running.is_empty() {
-        for (id, request) in waiting.by_ref().take(MAX_RUNNING - running.len()) {
-            running.spawn(answer(dispatcher, id, &request)?);
+        while waiting.len() > 0 && running.len() < MAX_RUNNING {
+            let memory = dispatcher.reserve(TASK_BYTES);
+            // Without memory, the stream continues with one request at a time.
+            let may_start = memory.is_some() || running.is_empty();
+            let Some((id, request)) = may_start.then(|| waiting.next()).flatten() else {
+                break;
+            };
+            running.spawn(answer(dispatcher, id, &request, memory)?);
         }
         tokio::select! {
-            message = messages.message(), if is_open && running.len() < MAX_RUNNING => match message? {
+            message = messages.message(), if is_open && waiting.len() == 0 && running.len() < MAX_RUNNING => match message? {
                 Some(message) => waiting = message.request_ids.into_iter().zip(message.requests),
                 None => is_open = false,
             },
@@ -110,12 +118,13 @@ async fn answer_all(
     Ok(())
 }
 
-/// Returns a future that executes one request.
-fn answer(
+/// Returns a future that executes one request. Its result keeps `memory`, the reservation for its task.
+fn answer<M>(
     dispatcher: &Dispatcher,
     id: u64,
     request: &[u8],
-) -> Result<impl Future<Output = Reply> + use<>, Status> {
+    memory: M,
+) -> Result<impl Future<Output = (Reply, M)> + use<M>, Status> {
     let (field, message) = request_memory::fields(request).next().unwrap_or_default();
     if !(1..=255).contains(&field) {
         return Err(Status::invalid_argument(
@@ -131,7 +140,7 @@ fn answer(
             ))),
         };
         let message = result.unwrap_or_else(|status| failure(field, &status));
-        Reply { id, field, message }
+        (Reply { id, field, message }, memory)
     })
 }
 
@@ -175,14 +184,14 @@ impl AsRef<[u8]> for Counted {
 }
 
 /// Returns one message with the reply `first` and other replies that are ready.
-fn collect(
-    first: Result<Reply, JoinError>,
-    running: &mut JoinSet<Reply>,
+fn collect<M: 'static>(
+    first: Result<(Reply, M), JoinError>,
+    running: &mut JoinSet<(Reply, M)>,
 ) -> Result<BatchCommandsResponse, Status> {
     let mut response = BatchCommandsResponse::default();
     let (mut next, mut bytes) = (Some(first), 0);
     while let Some(reply) = next {
-        let reply = reply.map_err(|error| Status::internal(error.to_string()))?;
+        let (reply, _memory) = reply.map_err(|error| Status::internal(error.to_string()))?;
         let mut encoded = Vec::with_capacity(reply.message.len() + 8);
         prost::encoding::bytes::encode(reply.field as u32, &reply.message, &mut encoded);
         bytes += encoded.len();
