@@ -179,7 +179,11 @@ impl Table {
             .collect();
         users.sort_unstable_by_key(|&(bytes, _)| bytes);
         let mut used: usize = users.iter().map(|(bytes, _)| bytes).sum();
-        let own = asking.memory.load(Ordering::Relaxed);
+        // Use the number in the list. A later one may be lower, and `asking` would then close itself.
+        let own = users
+            .iter()
+            .find(|(_, connection)| std::ptr::eq(Arc::as_ptr(connection), asking))
+            .map_or(usize::MAX, |(bytes, _)| *bytes);
         while used > max_bytes
             && let Some((bytes, largest)) = users.pop_if(|(bytes, _)| *bytes > own)
         {
