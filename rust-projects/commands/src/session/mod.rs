@@ -405,10 +405,10 @@ impl Session {
         {
             return Err(refusal);
         }
-        if host.is_overloaded() {
-            if can_be_slow(&command) || queued.is_some_and(|open| open.contains(can_be_slow)) {
-                return Err(overload::refusal());
-            }
+        if host.is_overloaded()
+            && (can_be_slow(&command) || queued.is_some_and(|open| open.contains(can_be_slow)))
+        {
+            return Err(overload::refusal());
         }
         Ok(command)
     }

@@ -113,7 +113,7 @@ impl<S: Store> Client<S> {
         };
         match self.conclude(&secondaries, primary.start_ts)? {
             Conclusion::Committed(commit_ts) => {
-                resolve(Some(commit_ts.max(primary.min_commit_ts)))?
+                resolve(Some(commit_ts.max(primary.min_commit_ts)))?;
             }
             Conclusion::RolledBack => resolve(None)?,
             Conclusion::TwoPhases => question.force_two_phases = true,
