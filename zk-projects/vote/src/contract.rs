@@ -53,8 +53,11 @@ impl Published {
                 .map(|key| key.map(number))
                 .collect(),
             dealings: joined.into_iter().map(dealing).collect(),
-            ballots: chain.events_of(contract).map(ballot).collect(),
-            shares: shared.into_iter().map(share).collect(),
+            ballots: chain
+                .events_of(contract)
+                .map(|event| ballot(&event))
+                .collect(),
+            shares: shared.iter().map(share).collect(),
             counts: counts.map(|count| count.saturating_to()).collect(),
         };
         let opened = chain.events_of::<Vote::Opened>(contract).next();
@@ -108,7 +111,7 @@ fn dealing(event: Vote::Joined) -> Proved<Dealing> {
     }
 }
 
-fn ballot(event: Vote::Cast) -> Proved<Cast> {
+fn ballot(event: &Vote::Cast) -> Proved<Cast> {
     let values = Cast {
         nullifier: number(event.nullifier),
         ciphertexts: event.ciphertexts.map(number),
@@ -119,7 +122,7 @@ fn ballot(event: Vote::Cast) -> Proved<Cast> {
     }
 }
 
-fn share(event: Vote::Shared) -> Proved<Share> {
+fn share(event: &Vote::Shared) -> Proved<Share> {
     let [a, b, c, d] = event.points.map(number);
     let values = Share {
         trustee: event.number,
