@@ -1,12 +1,13 @@
 //! Tests of `kvs-admin copy` between directories, the Redis port of a node, and namespaces of its TiKV keys.
 
+use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
 
 use commands::keyspace;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Engine, Reader, SledEngine, SyncPolicy};
 use storage_tikv::TikvEngine;
-use test_support::{ask, free_addrs, stderr, stdout, until};
+use test_support::{FakeClock, ask, free_addrs, skip, stderr, stdout, until};
 use wire::Reply;
 
 #[derive(clap::Parser)]
@@ -25,18 +26,48 @@ fn report(output: &Output) -> serde_json::Value {
     serde_json::from_str(&stdout(output)).unwrap_or_else(|_| panic!("{}", stderr(output)))
 }
 
+/// Starts a node in this process. Returns its runtime, and its addresses for Redis and TiKV clients.
+fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
+    let [addr, peer_addr] = free_addrs(1)[0];
+    let arguments = format!("node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={dir}");
+    let Node { config } = clap::Parser::parse_from(arguments.split(' '));
+    let runtime = kvstore_raft::runtime().unwrap();
+    runtime.spawn(kvstore_raft::run(config, std::future::pending()));
+    ask(addr.port(), &["DBSIZE"]);
+    (runtime, [addr, peer_addr])
+}
+
+#[test]
+fn copy_with_a_wrong_clock_loses_no_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let Some(clock) = FakeClock::new(&dir.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    clock.set_offset(86_400).unwrap();
+    let (runtime, [addr, peer_addr]) = start_node(&path("node"));
+    assert_eq!(
+        ask(addr.port(), &["SET", "k", "v", "EX", "3600"]),
+        Reply::OK
+    );
+    let copy_to = |to: &str| {
+        let mut command = copy(&format!("redis://{addr}"), to);
+        clock.attach(&mut command);
+        command.output().unwrap()
+    };
+    assert_eq!(
+        report(&copy_to(&format!("tikv://{peer_addr}/shop")))["keys"],
+        1
+    );
+    assert!(stderr(&copy_to(&path("target"))).contains("clocks of source and target differ"));
+    runtime.shutdown_background();
+}
+
 #[test]
 fn copy_visits_all_kinds_of_places_and_resumes() {
     let dir = tempfile::tempdir().unwrap();
     let path = |name: &str| dir.path().join(name).display().to_string();
-    let [addr, peer_addr] = free_addrs(1)[0];
-    let arguments = format!(
-        "node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={}",
-        path("node")
-    );
-    let Node { config } = clap::Parser::parse_from(arguments.split(' '));
-    let runtime = kvstore_raft::runtime().unwrap();
-    runtime.spawn(kvstore_raft::run(config, std::future::pending()));
+    let (runtime, [addr, peer_addr]) = start_node(&path("node"));
     let mut batch = Batch::new();
     for number in 0..8000 {
         keyspace::set(&mut batch, format!("k{number}").as_bytes(), b"value", None);
@@ -47,7 +78,6 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
         .unwrap()
         .write(&batch)
         .unwrap();
-    ask(addr.port(), &["DBSIZE"]);
 
     let (redis, tikv) = (
         format!("redis://{addr}"),
@@ -79,6 +109,9 @@ fn copy_visits_all_kinds_of_places_and_resumes() {
         );
     }
     assert!(stderr(&copy(&redis, &tikv).output().unwrap()).contains("already contains keys"));
+
+    let misspelt = copy(&format!("{tikv}s"), &path("last")).output().unwrap();
+    assert!(stderr(&misspelt).contains("has no keys"));
 
     let before = engine.view().unwrap().timestamp();
     engine.put(b"rlater", b"\0").unwrap();

@@ -313,6 +313,57 @@ fn redis_port_is_refused_with_the_option_to_use() {
 }
 
 #[test]
+fn addresses_of_different_clusters_are_refused() {
+    let clusters = [Cluster::start(1), Cluster::start(1)];
+    let nodes = clusters.each_ref().map(|cluster| {
+        cluster.engine("shop");
+        cluster.endpoints().remove(0)
+    });
+    let address = format!("tikv://{}/shop", nodes.join(",")).parse().unwrap();
+    // On a busy machine, the second answer can be too late for the check.
+    wait_until("the address is refused", || {
+        TikvEngine::connect(&address)
+            .is_err_and(|error| error.to_string().contains("different clusters"))
+    });
+}
+
+#[test]
+fn other_cluster_at_a_known_address_is_not_used() {
+    let mut cluster = Cluster::start(1);
+    let options = Options {
+        patience: Duration::from_secs(1),
+        ..Options::default()
+    };
+    let engine = cluster.patient_engine("shop", &options);
+    let view = until("the engine gets a timestamp", || engine.view().ok());
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.place.data_dir(1)).unwrap();
+    cluster.run(1);
+    let other = cluster.engine("shop");
+    // The first read uses the known route, without the placement driver.
+    assert!(view.get(b"k").is_err());
+    wait_until("the error names the cause", || {
+        engine
+            .put(b"k", b"v")
+            .unwrap_err()
+            .to_string()
+            .contains("another cluster")
+    });
+    assert_eq!(other.get(b"k").unwrap(), None);
+}
+
+#[test]
+fn locks_count_towards_the_size_of_a_transaction() {
+    let changes = storage_tikv::Changes {
+        locks: (0..3000)
+            .map(|number| format!("{number:4000}").into())
+            .collect(),
+        ..Default::default()
+    };
+    assert!(matches!(changes.check(), Err(Error::BatchTooLarge { .. })));
+}
+
+#[test]
 fn shared_timestamps_are_unique_and_never_old() {
     let cluster = shared_cluster();
     let engines = [cluster.engine("one"), cluster.engine("other")];

@@ -191,6 +191,30 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
 }
 
 #[test]
+fn pipeline_of_slow_scripts_lets_other_clients_write() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let (mut slow, mut other) = (connect(port), connect(port));
+    let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
+    (0..200).for_each(|_| slow.send(&script).unwrap());
+    slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
+        .unwrap();
+    assert!(matches!(slow.receive().unwrap(), Reply::Error(_)));
+    assert_eq!(pipeline(&mut other, &["MSET a 1 b 2"]), Some(Reply::OK));
+    assert_eq!(call(&mut other, &["GET", "last"]), Reply::Null);
+}
+
+#[test]
+fn transaction_does_not_keep_keys_that_are_too_long() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    // Locks for these keys would exceed the size of a transaction.
+    let keys = ["a", "b", "c"].map(|letter| letter.repeat(3 << 20));
+    let request = ["DEL", &keys[0], &keys[1], &keys[2]];
+    assert_eq!(call(&mut connect(port), &request), Reply::Integer(0));
+}
+
+#[test]
 fn flushall_deletes_more_keys_than_one_transaction_holds() {
     let cluster = cluster(1);
     let (_server, port) = server(&cluster);

@@ -6,7 +6,7 @@
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use tokio::sync::oneshot;
 
@@ -101,6 +101,19 @@ pub(super) async fn submit(
     receiver.await.ok()
 }
 
+/// Removes the jobs of closed connections. Returns the tasks of the others, each with the time for which it has waited.
+fn tasks_of(jobs: &mut Vec<Job>) -> Vec<(Arc<Task>, Duration)> {
+    let mut tasks = Vec::new();
+    jobs.retain(|job| {
+        let waited = job.queued_at.elapsed();
+        let own = job.tasks.iter().map(|task| Some((task.upgrade()?, waited)));
+        own.collect::<Option<Vec<_>>>()
+            .map(|own| tasks.extend(own))
+            .is_some()
+    });
+    tasks
+}
+
 /// Executes transactions until the queue is empty.
 fn serve(server: &Server, id: QueueId) {
     loop {
@@ -108,14 +121,7 @@ fn serve(server: &Server, id: QueueId) {
         if jobs.is_empty() {
             return;
         }
-        let mut tasks = Vec::new();
-        jobs.retain(|job| {
-            let waited = job.queued_at.elapsed();
-            let own = job.tasks.iter().map(|task| Some((task.upgrade()?, waited)));
-            own.collect::<Option<Vec<_>>>()
-                .map(|own| tasks.extend(own))
-                .is_some()
-        });
+        let tasks = tasks_of(&mut jobs);
         if tasks.is_empty() {
             continue;
         }
@@ -140,5 +146,31 @@ fn serve(server: &Server, id: QueueId) {
                 .rev()
                 .for_each(|job| queue.push_front(job));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn job_of_a_closed_connection_is_dropped() {
+        let task = |key: &'static str| {
+            Arc::new(Task::single(
+                commands::Database::default(),
+                vec!["INCR".into(), key.into()],
+            ))
+        };
+        let job = |task: &Arc<Task>| Job {
+            tasks: vec![Arc::downgrade(task)],
+            queued_at: Instant::now(),
+            results: oneshot::channel().0,
+        };
+        let (closed, open) = (task("closed"), task("open"));
+        let mut jobs = vec![job(&closed), job(&open)];
+        drop(closed);
+        let tasks = tasks_of(&mut jobs);
+        assert_eq!((jobs.len(), tasks.len()), (1, 1));
+        assert!(Arc::ptr_eq(&tasks[0].0, &open));
     }
 }
