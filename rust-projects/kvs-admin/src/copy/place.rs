@@ -43,16 +43,28 @@ impl FromStr for Place {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text.strip_prefix("redis://") {
-            Some(addr) if addr.contains(['@', '/']) => {
+            Some(addr) if addr.contains('/') => Err(
+                "expected redis://HOST:PORT without a database; all databases are copied".into(),
+            ),
+            Some(addr) if addr.contains('@') => {
                 Err("expected redis://HOST:PORT; pass a password with --password-file".into())
             }
             Some(addr) => Ok(Self::Server(addr.to_owned())),
+            None if is_address(text) => Err(format!(
+                "this looks like an address: write redis://{text} for a server, or ./{text} for a directory"
+            )),
             None => text
                 .parse()
                 .map(Self::Store)
                 .map_err(|error| error.to_string()),
         }
     }
+}
+
+/// Returns true if `text` has the form HOST:PORT.
+fn is_address(text: &str) -> bool {
+    let parts = text.rsplit_once(':');
+    parts.is_some_and(|(host, port)| !host.contains('/') && port.parse::<u16>().is_ok())
 }
 
 impl fmt::Display for Place {
@@ -464,5 +476,18 @@ impl Server {
             Some(pairs.into_iter().map(Ok).collect())
         });
         Box::new(pages.flatten())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn address_without_scheme_is_not_a_directory() {
+        let error = "localhost:4000".parse::<Place>().unwrap_err();
+        assert!(error.contains("redis://localhost:4000"), "{error}");
+        let place = "./backup:4000".parse();
+        assert!(matches!(place, Ok(Place::Store(Location::Directory(_)))));
     }
 }

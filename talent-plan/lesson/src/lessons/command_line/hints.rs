@@ -88,7 +88,7 @@ pub(super) const TORN_WRITE: Hint = Hint {
 
 pub(super) const DIRECTORY_SYNC: Hint = Hint {
     question: "You have synced the contents of the file. But where is its name stored?",
-    idea: "The name is stored in the directory. After you create or rename a file, open the directory that contains it (\".\" for the current one) like a file for reading, and sync it too. Do this before you delete old files.",
+    idea: "The name is stored in the directory. After you create, rename or delete a file, open the directory that contains it (\".\" for the current one) like a file for reading, and sync it too. Do this before you delete old files.",
     solution: ("2/python/store.py", "def compact"),
 };
 

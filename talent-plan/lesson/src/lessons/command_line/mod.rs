@@ -285,6 +285,7 @@ fn flipped_bit(trial: &Trial) -> Outcome {
         for offset in (0..used).step_by(used / MOST_BYTES + 1) {
             let mut damaged = bytes.clone();
             damaged[offset] ^= 1 << (offset % 7);
+            let change = format!("from {:#04x} to {:#04x}", bytes[offset], damaged[offset]);
             let mut files = files.clone();
             files.insert(name.clone(), Some(damaged));
             let why =
@@ -293,7 +294,7 @@ fn flipped_bit(trial: &Trial) -> Outcome {
             store.timeline = vec![
                 "The commands were: set a old, set a new, set b last".into(),
                 format!(
-                    "Then the disk changed one bit in {}, at offset {offset}.",
+                    "Then the disk changed the byte at offset {offset} of {} {change}.",
                     name.display()
                 ),
             ];

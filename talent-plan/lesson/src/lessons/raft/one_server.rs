@@ -123,8 +123,13 @@ pub(super) fn timer(trial: &Trial) -> Outcome {
     server.elect()?;
     let term = server.answer.term + 1;
     server.receive(2, &vote(term, false))?;
+    let (now, wake) = (server.now, server.answer.wake);
     server.wait(100, |_| false)?;
-    server.expect_state(Role::Follower, term, &rules::TIMER)?;
+    let expected = format!(
+        "a new election timeout of more than 100 ms when it stops being the leader at {now}"
+    );
+    let got = format!("`wake` was {wake}, and it started an election");
+    server.expect(server.answer.term == term, &expected, &got, &rules::TIMER)?;
     Ok(None)
 }
 
