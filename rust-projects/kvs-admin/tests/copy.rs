@@ -31,7 +31,7 @@ fn start_node(dir: &str) -> (tokio::runtime::Runtime, [SocketAddr; 2]) {
     let [addr, peer_addr] = free_addrs(1)[0];
     let arguments = format!("node --id=1 --addr={addr} --peer-addr={peer_addr} --data-dir={dir}");
     let Node { config } = clap::Parser::parse_from(arguments.split(' '));
-    let runtime = kvstore_raft::runtime().unwrap();
+    let runtime = kvstore_raft::runtime().expect("a runtime");
     runtime.spawn(kvstore_raft::run(config, std::future::pending()));
     ask(addr.port(), &["DBSIZE"]);
     (runtime, [addr, peer_addr])

@@ -126,11 +126,8 @@ impl Story {
         for account in &trustees {
             scene.send(*account, &Vote::confirmCall {}).unwrap();
         }
-        let (open, rules, (voters, tree)) = (
-            scene.clone(),
-            scene.published().record.rules().unwrap(),
-            voters(),
-        );
+        let (open, (voters, tree)) = (scene.clone(), voters());
+        let rules = scene.published().record.rules().unwrap();
         let casts = Vec::from_iter(voters.iter().zip(CHOICES).map(|(voter, choice)| {
             let random = &mut StdRng::seed_from_u64(choice as u64);
             let private = ballot::Private::new(
@@ -161,14 +158,9 @@ impl Story {
                     published.record.totals().unwrap()[0],
                     *secret.unwrap(),
                 );
-                let call = share_call(
-                    &private,
-                    &prove::<Decryption>(
-                        TRUSTEE.prover(),
-                        &Payload::of(&private.words()),
-                        &private,
-                    ),
-                );
+                let public = Payload::of(&private.words());
+                let proof = prove::<Decryption>(TRUSTEE.prover(), &public, &private);
+                let call = share_call(&private, &proof);
                 scene.send(*account, &call).unwrap();
                 call
             },
