@@ -197,3 +197,39 @@ async fn late_lock_request_does_not_hide_a_newer_commit() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_stays_above_the_read_of_an_expired_lock() {
+    let cluster = Cluster::start(1);
+    let client = cluster.transactions().await;
+    // The first such commit of a term raises the leader's highest read timestamp.
+    let mut warm_up = Lost::begin(&cluster, &client).await;
+    commit_in_one_phase(&mut warm_up).await;
+    let mut writer = Lost::begin(&cluster, &client).await;
+    let mut reader = Lost::begin(&cluster, &client).await;
+    reader.lock("k", &["k"], 0).await;
+    let removed = reader
+        .store
+        .kv_pessimistic_rollback(kvrpcpb::PessimisticRollbackRequest {
+            context: Some(reader.context.clone()),
+            start_version: reader.start_version,
+            for_update_ts: reader.start_version,
+            keys: vec![whole("k")],
+        });
+    removed.await.unwrap();
+    assert!(commit_in_one_phase(&mut writer).await > reader.start_version);
+}
+
+/// Writes the key `k`, and returns the commit timestamp that the node has chosen.
+async fn commit_in_one_phase(writer: &mut Lost) -> u64 {
+    let reply = writer.store.kv_prewrite(kvrpcpb::PrewriteRequest {
+        context: Some(writer.context.clone()),
+        mutations: Lost::mutations(&["k"], Op::Put),
+        primary_lock: whole("k"),
+        start_version: writer.start_version,
+        min_commit_ts: writer.start_version + 1,
+        try_one_pc: true,
+        ..kvrpcpb::PrewriteRequest::default()
+    });
+    reply.await.unwrap().into_inner().one_pc_commit_ts
+}

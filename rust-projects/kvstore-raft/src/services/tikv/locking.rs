@@ -59,6 +59,8 @@ impl Store {
         epoch: Epoch,
         deadline: Instant,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
+        // The request reads at this timestamp. If its locks expire, other transactions must still commit above it.
+        self.state().in_flight.saw(request.for_update_ts);
         let mut place = None;
         loop {
             match self
