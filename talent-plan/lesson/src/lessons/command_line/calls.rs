@@ -71,11 +71,11 @@ struct OpenFile {
     file: usize,
     offset: usize,
     appends: bool,
-    /// Whether each write waits for the disk.
+    /// True if each write waits for the disk.
     syncs: bool,
 }
 
-/// What the kernel knows about the process.
+/// The current directory and the open files of the process.
 pub(super) struct Kernel {
     /// The directory of the store.
     root: PathBuf,

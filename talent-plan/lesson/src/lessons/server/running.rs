@@ -201,7 +201,7 @@ pub struct Connection {
 pub struct Incomplete {
     /// The bytes that arrived.
     pub bytes: Vec<u8>,
-    /// Whether the server closed the connection. Otherwise it stayed silent.
+    /// True if the server closed the connection, false if it stayed silent.
     pub is_closed: bool,
 }
 

@@ -36,7 +36,7 @@ pub(super) struct Session<'a> {
     pub(super) trial: &'a Trial,
     /// The rule that the next steps test.
     pub(super) rule: &'static Rule,
-    /// Whether the mistake may be a race. Then the script makes several attempts.
+    /// True if the mistake may be a race. Then the script makes several attempts.
     pub(super) is_race: bool,
     pub(super) server: Server,
     connections: HashMap<Client, Connection>,

@@ -14,9 +14,9 @@ const FORGED: &str = "forged.wtns";
 pub(super) struct Rule {
     /// The public input that the rule is about.
     pub(super) input: &'static str,
-    /// What a correct circuit does.
+    /// The behaviour of a correct circuit.
     pub(super) formula: &'static str,
-    /// What an attacker can do if the circuit does not enforce the rule.
+    /// The attack that is possible if the circuit does not enforce the rule.
     pub(super) attack: &'static str,
     pub(super) hint: Hint,
 }
