@@ -38,7 +38,7 @@ struct Bug {
     file: String,
     old: String,
     new: String,
-    /// A text that the commands of the failure print when they are pasted into a shell.
+    /// A text that the commands of the failure print when they are pasted into a shell. `[..]` stands for any text.
     shows: String,
 }
 
@@ -180,8 +180,10 @@ fn bugs_fail_at_their_stages(name: &str) {
         shell.args(["-c", &report.commands().join("\n")]);
         let output = Process::run(&mut shell, Duration::from_secs(600)).expect("bash");
         let printed = output.stdout + &output.stderr;
+        let mut parts = bug.shows.split("[..]");
+        let rest = parts.try_fold(&*printed, |rest, part| Some(rest.split_once(part)?.1));
         assert!(
-            printed.contains(&bug.shows),
+            rest.is_some(),
             "{}: {report}\nprints: {printed:.2000}",
             bug.stage
         );
