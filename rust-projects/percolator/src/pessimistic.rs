@@ -32,9 +32,10 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 
 use crate::decided::Draft;
+use crate::request::Announced;
 use crate::{
-    ConflictReason, Decided, Fate, Lock, LockInfo, LockKind, MvccReader, Refusal, Request, Result,
-    Timestamp,
+    ConcurrencyManager, ConflictReason, Decided, Fate, Lock, LockInfo, LockKind, MvccReader,
+    Refusal, Request, Result, Ticket, Timestamp,
 };
 
 /// A request for pessimistic locks. The reply has the values of the keys, in the order of `keys`.
@@ -96,6 +97,12 @@ impl Request for Acquire {
 
     fn keys_to_latch(&self) -> BTreeSet<Bytes> {
         self.keys.iter().cloned().collect()
+    }
+
+    fn announce(&mut self, _: Ticket, in_flight: &mut ConcurrencyManager) -> Announced {
+        // The request reads up to this timestamp. If its locks expire, other transactions must still commit above it.
+        in_flight.saw(self.for_update_ts.max(self.accepts_up_to));
+        Ok(())
     }
 }
 

@@ -59,8 +59,6 @@ impl Store {
         epoch: Epoch,
         deadline: Instant,
     ) -> Result<Vec<Option<Bytes>>, Failure> {
-        // The request reads at this timestamp. If its locks expire, other transactions must still commit above it.
-        self.state().in_flight.saw(request.for_update_ts);
         let mut place = None;
         loop {
             match self
@@ -102,8 +100,6 @@ impl Store {
                     if now_ms.saturating_sub(request.start_ts.physical_ms()) >= request.ttl_ms {
                         break (held, term, decided);
                     }
-                    // The client must commit above the version that it will read. The oracle is past it now, and this node must be too.
-                    self.state().in_flight.saw(conflict_commit_ts);
                     request.accepts_up_to = conflict_commit_ts;
                 }
                 decided => break (held, term, decided),
