@@ -46,11 +46,13 @@ impl Client {
             found.map_err(|failure| cluster.error(failure))?;
             let now = cluster.timestamp(session.until).await?;
             let mut space = Space::new(KEYSPACE, &namespace);
-            // A store refuses a request of another API version.
-            if let Err(Error::Backend { .. }) = session.get(&[space.key(b"")], now).await {
-                (session.version, space) = (ApiVersion::V1, Space::new(b"", &namespace));
-            }
-            session.get(&[space.key(b"")], now).await?;
+            match session.get(&[space.key(b"")], now).await {
+                Err(error) if names_api_version(&error) => {
+                    (session.version, space) = (ApiVersion::V1, Space::new(b"", &namespace));
+                    session.get(&[space.key(b"")], now).await?
+                }
+                result => result?,
+            };
             Ok((session.version, space))
         })?;
         Ok(Self {
@@ -86,6 +88,12 @@ impl Client {
             _ => Default::default(),
         }
     }
+}
+
+/// Returns true if a store has refused the API version of a request. The protocol has no code for this error, only a text.
+fn names_api_version(error: &Error) -> bool {
+    let text = error.to_string().to_lowercase().replace(' ', "");
+    matches!(error, Error::Backend { .. }) && text.contains("apiversion")
 }
 
 /// The thread that runs the async runtime.

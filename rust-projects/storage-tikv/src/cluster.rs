@@ -48,6 +48,8 @@ struct State {
     driver: Option<String>,
     /// The stream to this leader.
     timestamps: Option<TimestampStream>,
+    /// The cluster's Unix time minus the time in its newest timestamp, in milliseconds.
+    unix_offset_ms: i64,
     /// The addresses of the known stores, by their ids.
     stores: HashMap<u64, String>,
     /// The known regions, by their first key.
@@ -215,7 +217,7 @@ impl Cluster {
                         let mut state = self.state();
                         if *state.id.get_or_insert(id) != id {
                             failure = Failure::Temporary(format!(
-                                "{address} now belongs to another cluster"
+                                "{address} now belongs to another cluster: if it was restored from a backup, restart this program"
                             ));
                             continue;
                         }
@@ -271,7 +273,13 @@ impl Cluster {
             let stream = self.state().timestamps.get_or_insert_with(start).clone();
             async move { stream.next().await }
         };
-        self.ask_driver(until, ask).await
+        let (timestamp, unix_offset_ms) = self.ask_driver(until, ask).await?;
+        self.state().unix_offset_ms = unix_offset_ms;
+        Ok(timestamp)
+    }
+
+    pub(crate) fn unix_offset_ms(&self) -> i64 {
+        self.state().unix_offset_ms
     }
 
     fn known_route(&self, key: &[u8]) -> Option<Route> {

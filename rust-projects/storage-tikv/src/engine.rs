@@ -198,6 +198,7 @@ impl TikvEngine {
         View {
             client: Arc::clone(&self.client),
             at,
+            unix_offset_ms: self.client.cluster.unix_offset_ms(),
         }
     }
 

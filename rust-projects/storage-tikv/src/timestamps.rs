@@ -15,7 +15,10 @@ use crate::cluster::{ATTEMPT, Attempt, Failure, within};
 /// Maximum number of timestamps in one request.
 const MAX_COUNT: usize = 1024;
 
-type Caller = oneshot::Sender<Attempt<Timestamp>>;
+/// A timestamp, and the cluster's Unix time minus the time in the timestamp, in milliseconds.
+pub(crate) type Issued = (Timestamp, i64);
+
+type Caller = oneshot::Sender<Attempt<Issued>>;
 
 /// The handle of a stream. The stream ends after its first failure, or when all handles are dropped.
 #[derive(Clone)]
@@ -30,7 +33,7 @@ impl TimestampStream {
     }
 
     /// Returns a timestamp that the placement driver has issued after this call began.
-    pub(crate) async fn next(&self) -> Attempt<Timestamp> {
+    pub(crate) async fn next(&self) -> Attempt<Issued> {
         let (caller, answer) = oneshot::channel();
         // If the stream has ended, `caller` is dropped.
         let _ = self.0.send(caller);
@@ -65,22 +68,19 @@ async fn serve(
             }
             let reply = replies.as_mut().ok_or_else(no_timestamp)?.message().await?;
             let complete = reply.filter(|reply| reply.count == count);
-            complete
-                .and_then(|reply| reply.timestamp)
-                .ok_or_else(no_timestamp)
+            let complete = complete.ok_or_else(no_timestamp)?;
+            let last = complete.timestamp.ok_or_else(no_timestamp)?;
+            let last =
+                (last.physical.cast_unsigned() << LOGICAL_BITS) + last.logical.cast_unsigned();
+            Ok((last, complete.unix_offset_ms))
         };
         // The reply contains the last of the timestamps.
-        let last = within(Instant::now() + ATTEMPT, exchange)
-            .await
-            .map(|last| {
-                (last.physical.cast_unsigned() << LOGICAL_BITS) + last.logical.cast_unsigned()
-            });
+        let last = within(Instant::now() + ATTEMPT, exchange).await;
         for (caller, distance) in batch.drain(..).rev().zip(0..) {
+            let own =
+                |(last, offset_ms): (u64, _)| (Timestamp(last.saturating_sub(distance)), offset_ms);
             // The caller may have given up.
-            let _ = caller.send(
-                last.clone()
-                    .map(|last| Timestamp(last.saturating_sub(distance))),
-            );
+            let _ = caller.send(last.clone().map(own));
         }
         if last.is_err() {
             return;

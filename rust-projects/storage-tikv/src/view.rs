@@ -24,12 +24,19 @@ const MEASURED_PAIRS: usize = 65_536;
 pub struct View {
     pub(crate) client: Arc<Client>,
     pub(crate) at: Timestamp,
+    pub(crate) unix_offset_ms: i64,
 }
 
 impl View {
-    /// Returns the timestamp. Its upper bits are the cluster's time in milliseconds since 1970.
+    /// Returns the timestamp. Its upper bits are a time in milliseconds that never goes back.
     pub fn timestamp(&self) -> Timestamp {
         self.at
+    }
+
+    /// Returns the cluster's Unix time minus the time in its timestamps, in milliseconds. Only `kvs-node` reports this difference; for TiKV it
+    /// is 0.
+    pub fn unix_offset_ms(&self) -> i64 {
+        self.unix_offset_ms
     }
 
     /// Returns the timestamp at which one of `keys` was written after `since`; `None` if none was written. May return [`Timestamp::ZERO`] if a

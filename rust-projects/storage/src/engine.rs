@@ -116,7 +116,8 @@ impl Usage {
         }
         if let Some(len) = old {
             self.keys -= 1;
-            self.bytes -= (key.len() + len) as u64;
+            // A reader may count only the keys, and not their values.
+            self.bytes = self.bytes.saturating_sub((key.len() + len) as u64);
         }
     }
 }

@@ -5,9 +5,10 @@ mod scenarios;
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
+use std::time::SystemTime;
 
 use storage::{Direction, KeyRange, Reader};
-use test_support::{DEADLINE, Process, call, connect, free_ports, leader, until};
+use test_support::{DEADLINE, FakeClock, Process, call, connect, free_ports, leader, skip, until};
 use wire::{Client, Reply};
 
 use crate::support::Cluster;
@@ -250,6 +251,32 @@ fn expired_keys_are_removed_from_the_cluster() {
             .is_none()
             .then_some(())
     });
+}
+
+#[test]
+fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
+    let cluster = Cluster::place(1);
+    let place = &cluster.place;
+    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    clock.set_offset(3600).unwrap();
+    let addresses = [format!("127.0.0.1:{}", place.port(1)), place.peer_addr(1)];
+    let mut command = place.command(1, addresses);
+    clock.attach(&mut command);
+    let _node = Process::start(command).unwrap();
+    cluster.engine("shop");
+    clock.set_offset(0).unwrap();
+
+    let (_server, port) = server(&cluster);
+    let mut client = connect(port);
+    let soon = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + 1800;
+    until("the cluster accepts the corrected clock", || {
+        call(&mut client, &["SET", "k", "1", "EXAT", &soon.to_string()]);
+        (call(&mut client, &["EXISTS", "k"]) == Reply::Integer(1)).then_some(())
+    });
+    let ttl = call(&mut client, &["TTL", "k"]);
+    assert!(matches!(ttl, Reply::Integer(1500..=1800)), "{ttl:?}");
 }
 
 #[test]

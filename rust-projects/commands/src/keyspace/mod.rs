@@ -43,7 +43,7 @@ pub(crate) use head::{Content, Head};
 pub use head::{Value, chunked_len_in, encode, expiry_in};
 pub use repair::{Repair, repair};
 pub(crate) use slot::Slot;
-pub use sweep::{EXPIRY_STEP_BYTES, Swept, expire_due, next_expiry};
+pub use sweep::{EXPIRY_STEP_BYTES, Swept, expire_due, expire_since, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 
 use crate::Result;

@@ -22,6 +22,8 @@ pub struct Swept {
     pub keys: usize,
     /// True if a limit was reached before all due entries were removed.
     pub has_more: bool,
+    /// The time of the last removed entry. The next call of [`expire_since`] can begin there.
+    pub reached: Option<StoreTime>,
 }
 
 /// Removes up to `limit` due expiry entries, and the values that expire at those times. Takes no further entry once the deleted engine keys have
@@ -36,9 +38,37 @@ pub fn expire_due(
     max_bytes: usize,
     batch: &mut Batch,
 ) -> Result<Swept> {
+    let times = times_between(StoreTime::default(), now);
+    let entries = ExpiryEntry::merged(reader, now, last_database(reader)?, times);
+    remove(reader, now, entries, (limit, max_bytes), batch)
+}
+
+/// Works like [`expire_due`], but reads no entries from before `since`. This saves time in an engine whose scans must pass deleted keys.
+///
+/// # Errors
+/// As [`expire_due`].
+pub fn expire_since(
+    reader: &dyn Reader,
+    (since, now): (StoreTime, StoreTime),
+    limit: usize,
+    max_bytes: usize,
+    batch: &mut Batch,
+) -> Result<Swept> {
+    let last = Database::all().last().unwrap_or_default();
+    let entries = ExpiryEntry::merged(reader, now, last, times_between(since, now));
+    remove(reader, now, entries, (limit, max_bytes), batch)
+}
+
+fn remove(
+    reader: &dyn Reader,
+    now: StoreTime,
+    entries: impl Iterator<Item = Result<ExpiryEntry>>,
+    (limit, max_bytes): (usize, usize),
+    batch: &mut Batch,
+) -> Result<Swept> {
     let mut swept = Swept::default();
     let (mut removals, mut bytes) = (Batch::new(), 0);
-    for entry in ExpiryEntry::merged(reader, now, passed_times(now))? {
+    for entry in entries {
         if swept.entries == limit || bytes >= max_bytes {
             swept.has_more = true;
             break;
@@ -51,6 +81,7 @@ pub fn expire_due(
             removals.delete(entry.engine_key());
         }
         swept.entries += 1;
+        swept.reached = Some(now.earlier_by(now.remaining_ms(entry.at_ms).unsigned_abs()));
         bytes += removals.ops()[before..].iter().map(op_bytes).sum::<usize>();
     }
     batch.extend(removals);
@@ -82,9 +113,23 @@ pub(crate) fn expired_keys(
     Ok(keys)
 }
 
-/// Returns the stored expiry times that have passed: the relative ones, and the absolute ones.
-fn passed_times(now: StoreTime) -> [Range<u64>; 2] {
-    [0..now.steady_ms, ABSOLUTE..(ABSOLUTE | now.unix_ms())]
+/// Returns the stored expiry times from `since` up to `now`: the relative ones, and the absolute ones.
+fn times_between(since: StoreTime, now: StoreTime) -> [Range<u64>; 2] {
+    let absolute = |time: StoreTime| ABSOLUTE | time.unix_ms();
+    [
+        since.steady_ms..now.steady_ms,
+        absolute(since)..absolute(now),
+    ]
+}
+
+/// Returns the last database that has an expiry entry. Most servers use only the first databases.
+fn last_database(reader: &dyn Reader) -> Result<Database> {
+    let columns = KeyRange::half_open(vec![Column::Expiry as u8], vec![Column::Chunks as u8]);
+    let last = reader.scan_keys(&columns, Direction::Reverse).next();
+    let last = last
+        .transpose()?
+        .and_then(|entry| Some(Database::split(&entry)?.0));
+    Ok(last.unwrap_or_default())
 }
 
 /// A record of the column `expiry`.
@@ -101,7 +146,7 @@ impl ExpiryEntry {
         database: Database,
         now: StoreTime,
     ) -> impl Iterator<Item = Result<Self>> {
-        passed_times(now)
+        times_between(StoreTime::default(), now)
             .into_iter()
             .flat_map(move |times| Self::within(reader, database, times))
     }
@@ -146,28 +191,23 @@ impl ExpiryEntry {
         reader: &dyn Reader,
         now: StoreTime,
     ) -> Result<impl Iterator<Item = Result<Self>>> {
-        Self::merged(reader, now, [0..ABSOLUTE, ABSOLUTE..u64::MAX])
+        let times = [0..ABSOLUTE, ABSOLUTE..u64::MAX];
+        Ok(Self::merged(reader, now, last_database(reader)?, times))
     }
 
-    /// Returns the entries of all databases whose stored time is in one of `ranges`, the earliest first.
+    /// Returns the entries of the databases up to `last` whose stored time is in one of `ranges`, the earliest first.
     fn merged(
         reader: &dyn Reader,
         now: StoreTime,
+        last: Database,
         ranges: [Range<u64>; 2],
-    ) -> Result<impl Iterator<Item = Result<Self>>> {
-        // Most servers use only the first databases, so find the last one that has an entry.
-        let columns = KeyRange::half_open(vec![Column::Expiry as u8], vec![Column::Chunks as u8]);
-        let last = reader
-            .scan_keys(&columns, Direction::Reverse)
-            .next()
-            .transpose()?;
-        let last = last.and_then(|entry| Some(Database::split(&entry)?.0));
+    ) -> impl Iterator<Item = Result<Self>> {
         let mut lists: Vec<_> = Database::all()
-            .take_while(|&database| database <= last.unwrap_or_default())
+            .take_while(|&database| database <= last)
             .flat_map(move |database| ranges.clone().map(|times| (database, times)))
             .map(|(database, times)| Self::within(reader, database, times).peekable())
             .collect();
-        Ok(std::iter::from_fn(move || {
+        std::iter::from_fn(move || {
             let firsts = lists.iter_mut().filter_map(|list| {
                 // An error counts as the earliest entry.
                 let first = list.peek()?.as_ref();
@@ -175,7 +215,7 @@ impl ExpiryEntry {
                 Some((remaining_ms, list))
             });
             firsts.min_by_key(|(ms, _)| *ms)?.1.next()
-        }))
+        })
     }
 
     /// Returns the head of the key, or `None` if the entry is outdated.

@@ -4,6 +4,7 @@
 
 mod cursors;
 mod eviction;
+mod expiry;
 mod large_values;
 mod memory;
 mod model;

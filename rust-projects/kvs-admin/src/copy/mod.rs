@@ -227,7 +227,8 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
     })?;
     compare(&mut source, &mut target, &mut report)?;
     target.execute(&[vec!["DEL".into(), PROGRESS_KEY.into()]])?;
-    source.close()?;
+    // The copy is complete. If the source is not released now, it releases the old data after an hour.
+    let _ = source.close();
     target.close()?;
     Ok(report)
 }

@@ -176,7 +176,7 @@ impl Opened {
     pub(super) fn now_ms(&mut self) -> Result<u64, Failure> {
         match self {
             Self::Server(server) => server.now_ms(),
-            Self::Cluster(engine, ..) => Ok(engine.view()?.timestamp().physical_ms()),
+            Self::Cluster(engine, ..) => Ok(time_of(&engine.view()?).unix_ms()),
             Self::Directory(..) | Self::Sled(_) => Ok(wall_ms()),
         }
     }
@@ -199,15 +199,12 @@ impl Opened {
                 Err(failure) => Box::new(std::iter::once(Err(failure))),
             },
             Self::Cluster(engine, _, None) => match engine.view() {
-                Ok(view) => {
-                    stored_pairs(engine, StoreTime::at(view.timestamp().physical_ms()), after)
-                }
+                Ok(view) => stored_pairs(engine, time_of(&view), after),
                 Err(error) => Box::new(std::iter::once(Err(error.into()))),
             },
             Self::Cluster(_, _, Some(view)) => {
                 let (view, mut kept) = (&*view, Instant::now());
-                let pairs =
-                    stored_pairs(view, StoreTime::at(view.timestamp().physical_ms()), after);
+                let pairs = stored_pairs(view, time_of(view), after);
                 Box::new(pairs.map(move |pair| {
                     if kept.elapsed() > KEEP_INTERVAL {
                         keep(view, KEEP_S)?;
@@ -221,17 +218,15 @@ impl Opened {
 
     /// Executes `requests` as one transaction, beginning in database 0. Fails if one of them gets an error reply.
     pub(super) fn execute(&mut self, requests: &[Vec<Bytes>]) -> Result<Vec<Reply>, Failure> {
-        let (now_ms, engine, local): (_, &dyn Engine, _) = match self {
+        let (now, engine, local): (_, &dyn Engine, _) = match self {
             Self::Server(server) => return server.transaction(requests),
-            Self::Directory(engine, local) => (wall_ms(), engine, &*local),
+            Self::Directory(engine, local) => (StoreTime::at(wall_ms()), engine, &*local),
             Self::Sled(directory) => (
-                wall_ms(),
+                StoreTime::at(wall_ms()),
                 directory.open_new_copy()?,
                 &LocalState::default(),
             ),
-            Self::Cluster(engine, local, _) => {
-                (engine.view()?.timestamp().physical_ms(), engine, &*local)
-            }
+            Self::Cluster(engine, local, _) => (time_of(&engine.view()?), engine, &*local),
         };
         let (mut overlay, mut batch, mut database) =
             (Overlay::new(engine), Batch::new(), Database::default());
@@ -243,8 +238,7 @@ impl Opened {
                 .max(limits.batch_bytes / 8 * 7 + keyspace::VALUE_OVERHEAD_BYTES),
             ..limits
         };
-        let (version, now, mut replies) =
-            (commands::Version::LATEST, StoreTime::at(now_ms), Vec::new());
+        let (version, mut replies) = (commands::Version::LATEST, Vec::new());
         for command in requests.iter().flat_map(|args| Command::parse(args)) {
             let context = Context {
                 reader: &overlay,
@@ -275,6 +269,14 @@ impl Opened {
             engine.write(&batch)?;
         }
         Ok(replies)
+    }
+}
+
+/// Returns the time at which `kvs-server --store` would read `view`.
+fn time_of(view: &View) -> StoreTime {
+    StoreTime {
+        steady_ms: view.timestamp().physical_ms(),
+        offset_ms: view.unix_offset_ms(),
     }
 }
 

@@ -75,12 +75,21 @@ pub(crate) struct TikvClock {
     pub(crate) started: Instant,
     /// See [`replica::Machine::ahead_at_upgrade_ms`].
     pub(crate) ahead_at_upgrade_ms: u64,
+    /// The Unix time minus the steady time.
+    pub(crate) offset_ms: i64,
 }
 
 impl TikvClock {
     pub(crate) fn now_ms(self) -> u64 {
         let steady_ms = self.steady.read(self.started.elapsed());
         steady_ms.saturating_sub(self.ahead_at_upgrade_ms)
+    }
+
+    /// Returns the Unix time minus `physical_ms`, the time in a new timestamp. The oracle can be ahead of this clock after an election.
+    pub(crate) fn unix_offset_ms(self, physical_ms: u64) -> i64 {
+        self.offset_ms
+            .saturating_add_unsigned(self.ahead_at_upgrade_ms)
+            .saturating_sub_unsigned(physical_ms.saturating_sub(self.now_ms()))
     }
 }
 

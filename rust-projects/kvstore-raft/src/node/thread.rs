@@ -480,6 +480,7 @@ impl Node {
                 steady,
                 started: self.started,
                 ahead_at_upgrade_ms: self.replica.machine().ahead_at_upgrade_ms(),
+                offset_ms: self.replica.machine().time().offset_ms,
             }),
         };
         if self.standing != standing {

@@ -19,7 +19,7 @@ use commands::{Connections, ExecSize, ServerInfo, keyspace};
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, REDIS_VERSION};
 use storage::{Batch, Engine, Limits};
-use storage_tikv::{Address, Changes, Options, TikvEngine, Timestamp};
+use storage_tikv::{Address, Changes, Options, TikvEngine, Timestamp, View};
 use tokio::net::TcpSocket;
 
 use super::{Config, ServerError, TASKS_TIMEOUT};
@@ -33,6 +33,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Pause between two searches for expired keys.
 const EXPIRE_PAUSE: Duration = Duration::from_secs(1);
+/// Each search for expired keys begins this many milliseconds before the previous one, because a slow transaction can commit a key after its expiry.
+const LATE_COMMIT_MS: u64 = 5000;
 /// Maximum number of expired keys that one transaction removes.
 const EXPIRE_KEYS: usize = 256;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
@@ -67,9 +69,8 @@ pub(super) fn run(
     };
     let engine = TikvEngine::connect_with(address, &options)?;
     if config.collects_garbage {
-        spawn_loop(engine.clone(), GC_AGE, |engine| {
-            engine.collect_garbage(GC_AGE).map_err(Into::into)
-        })?;
+        let engine = engine.clone();
+        spawn_loop(GC_AGE, move || Ok(engine.collect_garbage(GC_AGE)?))?;
     } else {
         tracing::info!(
             "old versions stay in the cluster unless one server runs with --store-gc, or another program collects them"
@@ -81,9 +82,7 @@ pub(super) fn run(
         let (listener, addr) = super::listen(socket, config.addr, "--addr")?;
         let server = Arc::new(Server::new(engine, config, addr.port()));
         if server.clock.is_none() {
-            spawn_loop(Arc::clone(&server), EXPIRE_PAUSE, |server| {
-                server.remove_expired_keys()
-            })?;
+            server.start_expiry()?;
         }
         tracing::info!(version = env!("CARGO_PKG_VERSION"), %addr, store = %address, "listening");
         let handler = |client| RemoteHandler::new(client, &server);
@@ -102,15 +101,14 @@ pub(super) fn run(
 }
 
 /// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row.
-fn spawn_loop<T: Send + 'static>(
-    state: T,
+fn spawn_loop(
     pause: Duration,
-    work: fn(&T) -> commands::Result<()>,
+    mut work: impl FnMut() -> commands::Result<()> + Send + 'static,
 ) -> Result<(), ServerError> {
     let repeat = move || {
         let mut has_failed = false;
         loop {
-            let result = work(&state);
+            let result = work();
             if let (Err(error), false) = (&result, has_failed) {
                 tracing::warn!(%error, "cannot remove expired keys or old versions from the cluster");
             }
@@ -154,16 +152,41 @@ impl Server {
         ExecSize::new(self.max_reply_bytes, self.limits.batch_bytes)
     }
 
-    /// Returns the time at which a transaction runs. It is the cluster's time, so all servers agree on which keys have expired.
-    fn time_at(&self, timestamp: Timestamp) -> StoreTime {
-        StoreTime::at(
-            self.clock
-                .map_or(timestamp.physical_ms(), |clock| clock(timestamp.0)),
-        )
+    /// Returns the time of `timestamp`, for a transaction that reads `view`. It is the cluster's time, so all servers agree on which keys have
+    /// expired.
+    fn time_at(&self, view: &View, timestamp: Timestamp) -> StoreTime {
+        match self.clock {
+            Some(clock) => StoreTime::at(clock(timestamp.0)),
+            None => StoreTime {
+                steady_ms: timestamp.physical_ms(),
+                offset_ms: view.unix_offset_ms(),
+            },
+        }
     }
 
-    /// Removes expired keys until there are none. Stops after a conflict, so that only one of several servers continues.
-    fn remove_expired_keys(&self) -> commands::Result<()> {
+    fn now(&self) -> commands::Result<StoreTime> {
+        let view = self.engine.view()?;
+        Ok(self.time_at(&view, view.timestamp()))
+    }
+
+    /// Starts the threads that remove expired keys. Each removed key leaves a deleted record that slows down scans. So the frequent search
+    /// reads only the recent expiry times, and a rare search finds the keys that it has missed.
+    fn start_expiry(self: &Arc<Self>) -> Result<(), ServerError> {
+        let (server, mut last_start) = (Arc::clone(self), None);
+        spawn_loop(EXPIRE_PAUSE, move || {
+            let now = server.now()?;
+            server.remove_expired_keys(last_start.unwrap_or(now).earlier_by(LATE_COMMIT_MS))?;
+            last_start = Some(now);
+            Ok(())
+        })?;
+        let server = Arc::clone(self);
+        spawn_loop(GC_AGE, move || {
+            server.remove_expired_keys(StoreTime::default())
+        })
+    }
+
+    /// Removes the keys that have expired at or after `since`. Stops after a conflict, so that only one of several servers continues.
+    fn remove_expired_keys(&self, mut since: StoreTime) -> commands::Result<()> {
         loop {
             let mut is_repeated = false;
             let swept = self.engine.transact(|view| -> commands::Result<_> {
@@ -171,10 +194,9 @@ impl Server {
                     return Ok(Default::default());
                 }
                 let (reader, mut batch) = (TransactionReader::new(view, []), Batch::new());
-                let now = self.time_at(view.timestamp());
-                let swept = keyspace::expire_due(
+                let swept = keyspace::expire_since(
                     &reader,
-                    now,
+                    (since, self.time_at(view, view.timestamp())),
                     EXPIRE_KEYS,
                     keyspace::EXPIRY_STEP_BYTES / 4,
                     &mut batch,
@@ -182,8 +204,9 @@ impl Server {
                 Ok((swept, Changes::of(&batch, &reader)?))
             })?;
             self.expired_keys.add(swept.keys as u64);
-            if !swept.has_more {
-                return Ok(());
+            match swept.reached {
+                Some(reached) if swept.has_more => since = reached,
+                _ => return Ok(()),
             }
         }
     }

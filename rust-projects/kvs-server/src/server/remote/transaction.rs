@@ -221,7 +221,11 @@ struct Transaction<'a> {
 
 impl Transaction<'_> {
     fn now(&self) -> StoreTime {
-        self.server.time_at(self.view.timestamp())
+        self.time_at(self.view.timestamp())
+    }
+
+    fn time_at(&self, timestamp: Timestamp) -> StoreTime {
+        self.server.time_at(self.view, timestamp)
     }
 
     fn is_full(&self) -> bool {
@@ -323,8 +327,7 @@ impl Transaction<'_> {
             let expiry = head
                 .as_ref()
                 .and_then(|head| keyspace::expiry_in(key, head));
-            let has_expired =
-                |at| self.now().has_passed(at) && !self.server.time_at(since).has_passed(at);
+            let has_expired = |at| self.now().has_passed(at) && !self.time_at(since).has_passed(at);
             // Garbage collection may have removed the record of an older deletion.
             let is_too_old = self
                 .view
@@ -371,10 +374,8 @@ impl Transaction<'_> {
         let expiry = head
             .as_ref()
             .and_then(|head| keyspace::expiry_in(key, head));
-        Ok(
-            expiry.is_some_and(|at| self.server.time_at(since).has_passed(at))
-                && head_at(before)? == head
-                && self.view.change_after(&[key], changed)?.is_none(),
-        )
+        Ok(expiry.is_some_and(|at| self.time_at(since).has_passed(at))
+            && head_at(before)? == head
+            && self.view.change_after(&[key], changed)?.is_none())
     }
 }

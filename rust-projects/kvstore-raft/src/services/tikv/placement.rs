@@ -540,7 +540,9 @@ async fn next_counts(
 }
 
 fn timestamps(service: &PlacementService, given: Timestamps) -> pb::TsoResponse {
+    let clock = service.store.shared().look().standing.clock;
     pb::TsoResponse {
+        unix_offset_ms: clock.map_or(0, |clock| clock.unix_offset_ms(given.last().physical_ms())),
         header: Some(service.header()),
         count: u32::try_from(given.count).unwrap_or(u32::MAX),
         timestamp: Some(pb::Timestamp {

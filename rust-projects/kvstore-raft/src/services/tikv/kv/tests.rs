@@ -325,6 +325,7 @@ async fn raw_ttls_and_timestamps_use_the_steady_clock() {
             steady: SteadyClock::new(Duration::ZERO, ms),
             started: Instant::now(),
             ahead_at_upgrade_ms: 0,
+            offset_ms: 0,
         });
         store.shared().stand(standing);
     };
