@@ -191,6 +191,9 @@ pub enum Error {
         /// Maximum number of keys that a batch can change.
         max: usize,
     },
+    /// A read from a remote engine has passed its time limit. Nothing was written; read less at a time.
+    #[error("the read took too long: ask for less at a time")]
+    TooSlow,
     /// A failure inside a third-party engine (sled, fjall or tikv).
     #[error("engine `{engine}`: {message}")]
     Backend {

@@ -19,7 +19,7 @@ use commands::{Connections, ExecSize, ServerInfo, keyspace};
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, REDIS_VERSION};
 use storage::{Batch, Engine, Limits};
-use storage_tikv::{Address, Changes, Options, TikvEngine, Timestamp, View};
+use storage_tikv::{Address, Changes, Options, TikvEngine, View};
 use tokio::net::TcpSocket;
 
 use super::{Config, ServerError, TASKS_TIMEOUT};
@@ -152,9 +152,9 @@ impl Server {
         ExecSize::new(self.max_reply_bytes, self.limits.batch_bytes)
     }
 
-    /// Returns the time of `timestamp`, for a transaction that reads `view`. It is the cluster's time, so all servers agree on which keys have
-    /// expired.
-    fn time_at(&self, view: &View, timestamp: Timestamp) -> StoreTime {
+    /// Returns the time of a transaction that reads `view`. It is the cluster's time, so all servers agree on which keys have expired.
+    fn time_of(&self, view: &View) -> StoreTime {
+        let timestamp = view.timestamp();
         match self.clock {
             Some(clock) => StoreTime::at(clock(timestamp.0)),
             None => StoreTime {
@@ -165,8 +165,7 @@ impl Server {
     }
 
     fn now(&self) -> commands::Result<StoreTime> {
-        let view = self.engine.view()?;
-        Ok(self.time_at(&view, view.timestamp()))
+        Ok(self.time_of(&self.engine.view()?))
     }
 
     /// Starts the threads that remove expired keys. Each removed key leaves a deleted record that slows down scans. So the frequent search
@@ -193,10 +192,13 @@ impl Server {
                 if std::mem::replace(&mut is_repeated, true) {
                     return Ok(Default::default());
                 }
-                let (reader, mut batch) = (TransactionReader::new(view, []), Batch::new());
+                let (reader, mut batch) = (
+                    TransactionReader::new(view, std::iter::empty()),
+                    Batch::new(),
+                );
                 let swept = keyspace::expire_since(
                     &reader,
-                    (since, self.time_at(view, view.timestamp())),
+                    (since, self.time_of(view)),
                     EXPIRE_KEYS,
                     keyspace::EXPIRY_STEP_BYTES / 4,
                     &mut batch,

@@ -1,45 +1,92 @@
 //! The reader of one transaction. It fetches many keys with one request, and remembers the keys that commands have read.
 
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::{Database, keyspace};
-use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
+use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
-/// Maximum number of keys in one scan, so that KEYS and DBSIZE end in time.
-const MAX_SCANNED_KEYS: usize = 1_000_000;
+/// Number of requests to the cluster above which a task is long. Only long tasks have a time limit: the others must survive an election.
+const SHORT_REQUESTS: usize = 256;
 
 pub(super) struct TransactionReader<'a> {
     view: &'a View,
-    state: Mutex<State>,
+    state: Mutex<State<'a>>,
 }
 
-#[derive(Default)]
-struct State {
+struct State<'a> {
     cache: HashMap<Bytes, Option<Bytes>>,
     cached_bytes: usize,
     /// Keys that commands will probably read next. They are fetched together with the next key that is missing.
-    expected: VecDeque<Bytes>,
+    expected: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
     /// The heads that were read. Each change of a key writes its head, so locks on the heads also protect the other records.
     heads: BTreeSet<Bytes>,
+    requests: Requests,
+}
+
+/// The requests to the cluster that the current task has sent.
+#[derive(Default)]
+struct Requests {
+    count: usize,
+    deadline: Option<Instant>,
+}
+
+impl Requests {
+    /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
+    fn add(&mut self, now: Instant) -> Result<()> {
+        self.count += 1;
+        if self.count > SHORT_REQUESTS && self.deadline.is_some_and(|deadline| now >= deadline) {
+            return Err(Error::TooSlow);
+        }
+        Ok(())
+    }
 }
 
 impl<'a> TransactionReader<'a> {
-    pub(super) fn new(view: &'a View, expected: impl IntoIterator<Item = Bytes>) -> Self {
-        let expected = expected.into_iter().collect();
+    pub(super) fn new(view: &'a View, expected: impl Iterator<Item = Bytes> + Send + 'a) -> Self {
         Self {
             view,
             state: Mutex::new(State {
-                expected,
-                ..State::default()
+                cache: HashMap::new(),
+                cached_bytes: 0,
+                expected: Box::new(expected),
+                heads: BTreeSet::new(),
+                requests: Requests::default(),
             }),
         }
+    }
+
+    /// Starts a task. If it is long, its reads fail with [`Error::TooSlow`] after `max_time`.
+    pub(super) fn start_task(&self, max_time: Duration) {
+        lock(&self.state).requests = Requests {
+            count: 0,
+            deadline: Some(Instant::now() + max_time),
+        };
+    }
+
+    /// Returns true if the current task has sent many requests.
+    pub(super) fn is_long_task(&self) -> bool {
+        lock(&self.state).requests.count > SHORT_REQUESTS
+    }
+
+    /// Counts a request for each `FETCH_KEYS` items of a scan.
+    fn counted<T>(
+        &self,
+        items: impl Iterator<Item = Result<T>>,
+    ) -> impl Iterator<Item = Result<T>> {
+        items.enumerate().map(|(number, item)| {
+            if number % FETCH_KEYS == 0 {
+                lock(&self.state).requests.add(Instant::now())?;
+            }
+            item
+        })
     }
 
     /// Returns the heads that were read since the last call.
@@ -48,7 +95,7 @@ impl<'a> TransactionReader<'a> {
     }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
+fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
@@ -63,8 +110,9 @@ impl Reader for TransactionReader<'_> {
             if state.cached_bytes > MAX_CACHED_BYTES {
                 (state.cache, state.cached_bytes) = Default::default();
             }
-            let count = state.expected.len().min(FETCH_KEYS - 1);
-            let keys: Vec<_> = state.expected.drain(..count).chain([key.clone()]).collect();
+            state.requests.add(Instant::now())?;
+            let expected = state.expected.by_ref().take(FETCH_KEYS - 1);
+            let keys: Vec<_> = expected.chain([key.clone()]).collect();
             let values = self
                 .view
                 .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
@@ -87,33 +135,22 @@ impl Reader for TransactionReader<'_> {
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
-        self.view.scan(range, direction)
+        Box::new(self.counted(self.view.scan(range, direction)))
     }
 
     /// Reads a few keys ahead, and expects that the command reads their heads.
     fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
-        let too_many = || Error::Backend {
-            engine: EngineKind::Tikv,
-            message: format!("the command reads more than {MAX_SCANNED_KEYS} keys: use SCAN"),
-        };
-        let keys = self.view.scan_keys(range, direction).enumerate();
-        let mut keys = keys.map(move |(count, key)| {
-            if count < MAX_SCANNED_KEYS {
-                key
-            } else {
-                Err(too_many())
-            }
-        });
+        let mut keys = self.counted(self.view.scan_keys(range, direction));
         let state = &self.state;
         let pages = std::iter::from_fn(move || {
             let page: Vec<_> = keys.by_ref().take(64).collect();
-            let heads: VecDeque<_> = page
+            let heads: Vec<_> = page
                 .iter()
                 .flatten()
                 .filter_map(keyspace::head_key_of)
                 .collect();
             if !heads.is_empty() {
-                lock(state).expected = heads;
+                lock(state).expected = Box::new(heads.into_iter());
             }
             (!page.is_empty()).then_some(page)
         });
@@ -124,5 +161,23 @@ impl Reader for TransactionReader<'_> {
     fn usage(&self, column: u8) -> Result<Usage> {
         let keys = self.scan_keys(&KeyRange::prefix(&[column]), Direction::Forward);
         Usage::of(Box::new(keys.map(|key| Ok((key?, Bytes::new())))))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_task_fails_at_its_deadline() {
+        let early = Instant::now();
+        let late = early + Duration::from_secs(5);
+        let mut requests = Requests {
+            count: 0,
+            deadline: Some(late),
+        };
+        assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
+        assert!(requests.add(early).is_ok());
+        assert!(matches!(requests.add(late), Err(Error::TooSlow)));
     }
 }

@@ -30,8 +30,8 @@ thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
 }
 
-/// The keys that a client watches, as the engine keys of their heads, each with the timestamp of its WATCH.
-pub(super) type Watched = BTreeMap<Bytes, Timestamp>;
+/// The keys that a client watches, as the engine keys of their heads, each with the time of its WATCH.
+pub(super) type Watched = BTreeMap<Bytes, (Timestamp, StoreTime)>;
 
 /// Work that takes effect as a whole: one command, or the commands of EXEC.
 pub(super) struct Task {
@@ -94,8 +94,8 @@ fn is_eval(args: &[Bytes]) -> bool {
 /// The result of a task.
 pub(super) struct Done {
     pub(super) reply: Reply,
-    /// The timestamp at which the task has read; `None` if it has failed.
-    pub(super) at: Option<Timestamp>,
+    /// The time at which the task has read; `None` if it has failed.
+    pub(super) at: Option<(Timestamp, StoreTime)>,
     /// True if the task has changed nothing, because it is too large for one transaction.
     pub(super) is_too_large: bool,
 }
@@ -119,6 +119,9 @@ impl Done {
             Error::Undetermined { cause, .. } => Reply::error(format!(
                 "UNKNOWN outcome: the store stopped answering during the commit ({cause}); read the keys before you try again"
             )),
+            Error::TooSlow => Reply::error(format!(
+                "ERR the command reads from the store for more than {MAX_WAIT:?}; nothing was changed, ask for less at a time"
+            )),
             _ => error.to_reply(),
         };
         Self {
@@ -126,7 +129,7 @@ impl Done {
             at: None,
             is_too_large: matches!(
                 cause,
-                Error::TooManyKeys { .. } | Error::BatchTooLarge { .. }
+                Error::TooManyKeys { .. } | Error::BatchTooLarge { .. } | Error::TooSlow
             ),
         }
     }
@@ -138,13 +141,7 @@ pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<D
     let mut count = tasks.len();
     let result = server.engine.transact(|view| {
         server.attempts.add(1);
-        let reader = TransactionReader::new(
-            view,
-            tasks
-                .iter()
-                .flat_map(|(task, _)| task.heads())
-                .take(64 * FULL_KEYS),
-        );
+        let reader = TransactionReader::new(view, tasks.iter().flat_map(|(task, _)| task.heads()));
         let mut transaction = Transaction {
             server,
             view,
@@ -159,7 +156,7 @@ pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<D
             results.push(match transaction.add(task, *waited) {
                 Ok(reply) => Done {
                     reply,
-                    at: Some(view.timestamp()),
+                    at: Some((view.timestamp(), transaction.now())),
                     is_too_large: false,
                 },
                 // The other tasks would wait as long again, one after the other.
@@ -206,10 +203,10 @@ pub(super) fn context<'a>(
     }
 }
 
-struct Transaction<'a> {
+struct Transaction<'a, 'view> {
     server: &'a Server,
     view: &'a View,
-    reader: &'a TransactionReader<'a>,
+    reader: &'a TransactionReader<'view>,
     /// The data with the changes of the tasks so far.
     overlay: Overlay<'a>,
     changes: Changes,
@@ -219,13 +216,9 @@ struct Transaction<'a> {
     slow_time: Duration,
 }
 
-impl Transaction<'_> {
+impl Transaction<'_, '_> {
     fn now(&self) -> StoreTime {
-        self.time_at(self.view.timestamp())
-    }
-
-    fn time_at(&self, timestamp: Timestamp) -> StoreTime {
-        self.server.time_at(self.view, timestamp)
+        self.server.time_of(self.view)
     }
 
     fn is_full(&self) -> bool {
@@ -239,13 +232,20 @@ impl Transaction<'_> {
         if waited > MAX_WAIT && task.can_be_slow() {
             return Ok(commands::overload_refusal());
         }
+        self.reader.start_task(MAX_WAIT.saturating_sub(waited));
         let result = SCRIPTS.with(|scripts| {
             let result = self.run(task, scripts);
             scripts.end_request();
             result
         });
         let locks = self.reader.take_heads();
-        let (reply, batch) = result?;
+        let (reply, batch) = match result {
+            // The task has spent most of its time in the queue, so it may succeed later.
+            Err(commands::Error::Storage(Error::TooSlow)) if waited > MAX_WAIT / 2 => {
+                return Ok(commands::overload_refusal());
+            }
+            result => result?,
+        };
         let changes = Changes {
             locks,
             ..Changes::of(&batch, &self.overlay)?
@@ -276,7 +276,7 @@ impl Transaction<'_> {
         }
         let began = Instant::now();
         let result = self.run_commands(task, scripts, began);
-        if task.can_be_slow() {
+        if task.can_be_slow() || self.reader.is_long_task() {
             self.slow_time += began.elapsed();
         }
         result
@@ -321,13 +321,13 @@ impl Transaction<'_> {
     /// Returns true if none of the keys was written, or has expired, since its WATCH.
     fn are_unchanged(&self, watched: &Watched) -> commands::Result<bool> {
         let mut by_time = BTreeMap::<_, Vec<&[u8]>>::new();
-        for (key, &since) in watched {
+        for (key, &(since, watched_at)) in watched {
             // This read also waits for the commits below the timestamp of this transaction, and adds the key to its locks.
             let head = self.overlay.get(key)?;
             let expiry = head
                 .as_ref()
                 .and_then(|head| keyspace::expiry_in(key, head));
-            let has_expired = |at| self.now().has_passed(at) && !self.time_at(since).has_passed(at);
+            let has_expired = |at| self.now().has_passed(at) && !watched_at.has_passed(at);
             // Garbage collection may have removed the record of an older deletion.
             let is_too_old = self
                 .view
@@ -349,7 +349,7 @@ impl Transaction<'_> {
         for ((are_absent, since), keys) in by_time {
             if self.view.change_after(&keys, since)?.is_some() {
                 for key in keys {
-                    if !are_absent || !self.has_stayed_absent(key, since)? {
+                    if !are_absent || !self.has_stayed_absent(key, watched[key])? {
                         return Ok(false);
                     }
                 }
@@ -359,7 +359,11 @@ impl Transaction<'_> {
     }
 
     /// Returns true if an absent key was not written after `since`, except for the removal of a value that had already expired at that time.
-    fn has_stayed_absent(&self, key: &[u8], since: Timestamp) -> commands::Result<bool> {
+    fn has_stayed_absent(
+        &self,
+        key: &[u8],
+        (since, watched_at): (Timestamp, StoreTime),
+    ) -> commands::Result<bool> {
         let Some(changed) = self.view.change_after(&[key], since)? else {
             return Ok(true);
         };
@@ -374,7 +378,7 @@ impl Transaction<'_> {
         let expiry = head
             .as_ref()
             .and_then(|head| keyspace::expiry_in(key, head));
-        Ok(expiry.is_some_and(|at| self.time_at(since).has_passed(at))
+        Ok(expiry.is_some_and(|at| watched_at.has_passed(at))
             && head_at(before)? == head
             && self.view.change_after(&[key], changed)?.is_none())
     }
