@@ -322,7 +322,7 @@ pub trait Durability: Engine {
     /// at once. All other readers see it at the latest when it is acknowledged.
     ///
     /// # Errors
-    /// As [`Engine::write`].
+    /// As [`Engine::write`]. After [`Error::Io`](crate::Error::Io), the batch had no effect.
     fn submit(&self, batch: &Batch) -> Result<Seq>;
 
     /// Returns a reader that sees all applied batches, durable or not. The caller must not send a result to a client

@@ -249,7 +249,7 @@ fn refusal(error: &Error, has_failed: bool) -> Reply {
         Error::DiskFull { .. } => "ERR disk full: ",
         Error::Poisoned { .. } if has_failed => "ERR ",
         // The engine failed during this write. It is unknown until a restart whether the write exists.
-        Error::Poisoned { .. } | Error::Io { .. } | Error::Backend { .. } => "UNKNOWN outcome: ",
+        Error::Poisoned { .. } | Error::Backend { .. } => "UNKNOWN outcome: ",
         _ => "ERR ",
     };
     Reply::error(format!("{code}{error}").replace(['\r', '\n'], " "))
@@ -321,6 +321,17 @@ mod tests {
         let values = engine.multi_get(&[b"a", b"b", b"c", b"d"]).unwrap();
         let there: Vec<bool> = values.iter().map(Option::is_some).collect();
         assert_eq!(there, [true, false, true, false]);
+    }
+
+    #[test]
+    fn write_that_the_engine_has_not_accepted_has_a_known_outcome() {
+        let error = Error::Io {
+            op: "create",
+            path: "2.log".into(),
+            source: std::io::Error::other("too many open files").into(),
+        };
+        let expected = Reply::error("ERR cannot create 2.log: too many open files");
+        assert_eq!(refusal(&error, false), expected);
     }
 
     #[test]
