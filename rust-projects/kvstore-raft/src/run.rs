@@ -36,6 +36,7 @@ use crate::node::request_queue::NodeHandle;
 use crate::node::signer::{Signer, serve_committee};
 use crate::node::supervisor::{Supervisor, report_damage};
 use crate::node::thread::NodeError;
+use crate::node::watchdog::watch_thread;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
 
@@ -237,6 +238,8 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     let (max, handshakes) = (connections.clients, tikv.handle.clone());
     let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
     services.spawn(clients);
+    let timeout = config.election_timeout;
+    services.spawn(watch_thread(shared.clone(), inbox.clone(), timeout));
     services.spawn(serve_committee(shared.clone(), inbox.clone()));
     services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.
@@ -357,6 +360,7 @@ fn peer_gate(
         client_runtime: runtime.handle.clone(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
+        stalls: inbox.stalls(),
     }
 }
 
@@ -380,6 +384,8 @@ fn serve_metrics(
         client_runtime: runtime.handle.clone(),
         metrics: Arc::clone(inbox.metrics()),
         lines: LogRateLimiter::default(),
+        // Monitoring is needed most while the node is stuck.
+        stalls: tokio::sync::watch::channel(()).1,
     };
     Ok(async move {
         let _runtime = runtime;

@@ -64,7 +64,7 @@ mod writes;
 pub use configuration::{ChangeError, Configuration, VoteResult};
 pub use core::{Config, Core, PeerProgress, Role, Start};
 pub use input::{Input, Outgoing, Outputs, ReadState, Refused, Time};
-pub use liveness::Liveness;
+pub use liveness::{Liveness, MAX_BUSY_TIMEOUTS};
 pub use message::{Appended, Envelope, Message};
 pub use progress::FlowControl;
 pub use types::{

@@ -7,7 +7,7 @@ use crate::{NodeId, Term, Time};
 
 /// Number of election timeouts after a server's last message during which its keep-alives are accepted. A server that is silent for longer is
 /// treated as dead, because its disk may hang.
-const MAX_BUSY_TIMEOUTS: u32 = 10;
+pub const MAX_BUSY_TIMEOUTS: u32 = 10;
 /// When the leader has disconnected, the random delay before an election is this many times shorter than usual.
 const DISCONNECT_SPEEDUP: u32 = 3;
 

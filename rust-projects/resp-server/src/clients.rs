@@ -150,6 +150,11 @@ impl Clients {
         }
     }
 
+    /// Closes all connections without sending their remaining replies.
+    pub fn close_all(&self) {
+        lock(&self.list).entries.values().for_each(Entry::close);
+    }
+
     /// Closes an old connection that has not authenticated. Returns false if there is none.
     pub(crate) fn close_unauthenticated(&self) -> bool {
         let list = lock(&self.list);

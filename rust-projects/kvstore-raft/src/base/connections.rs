@@ -193,6 +193,13 @@ impl Table {
         used <= max_bytes && lock(&asking.stream).is_some()
     }
 
+    /// Closes all connections that have not proved that they know the token.
+    pub(super) fn close_clients(&self) {
+        let open = lock(&self.open);
+        let all = open.pending.iter().chain(&open.admitted);
+        all.filter(|it| !it.knows_token()).for_each(|it| it.close());
+    }
+
     /// Closes the connections that have been pending for too long.
     pub(super) fn close_overdue(&self, now: Instant) {
         let pending = &mut lock(&self.open).pending;

@@ -21,7 +21,7 @@ use hyper_util::server::conn::auto;
 use resp_server::Turns;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit};
+use tokio::sync::{Semaphore, SemaphorePermit, watch};
 use tokio::task::JoinSet;
 use tokio::time::{self, Instant};
 use tonic::Status;
@@ -88,6 +88,8 @@ pub(crate) struct Gate {
     pub(crate) client_runtime: Handle,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) lines: LogRateLimiter,
+    /// Each notification closes the connections without the token.
+    pub(crate) stalls: watch::Receiver<()>,
 }
 
 impl Gate {
@@ -95,6 +97,7 @@ impl Gate {
     pub(crate) async fn serve(self, listener: TcpListener) {
         let table = Table::new(self.max_connections, self.max_buffer_bytes);
         let shared_streams = Arc::new(shared_streams(self.max_buffer_bytes));
+        let mut stalls = self.stalls.clone();
         let gate = Arc::new(self);
         let turns = Queues::default();
         let mut connections = JoinSet::new();
@@ -102,6 +105,7 @@ impl Gate {
         loop {
             tokio::select! {
                 now = checks.tick() => table.close_overdue(now),
+                Ok(()) = stalls.changed() => table.close_clients(),
                 (stream, from) = accept(&listener) => {
                     let socket = table.open(stream, from, Instant::now());
                     connections.spawn(Arc::clone(&gate).serve_connection(socket, Arc::clone(&shared_streams), turns.clone()));
@@ -354,6 +358,7 @@ mod tests {
             client_runtime,
             metrics: Arc::default(),
             lines: LogRateLimiter::default(),
+            stalls: watch::channel(()).1,
         }
     }
 

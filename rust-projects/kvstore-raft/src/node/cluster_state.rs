@@ -30,6 +30,8 @@ pub(crate) struct ClusterState {
     /// The `--peer-addr` that each node has sent with its latest stream of messages. It is valid while the stream is open.
     pub(crate) stream_addresses: BTreeMap<NodeId, Weak<str>>,
     pub(crate) standing: Leadership,
+    /// The leader that [`Shared::hide_leader`] has removed from `standing`.
+    pub(crate) hidden_leader: Option<NodeId>,
     /// The ids of the initial members that this node expects, including this node.
     pub(crate) founders: BTreeSet<NodeId>,
     pub(crate) splits: Splits,
@@ -138,7 +140,16 @@ impl Shared {
     }
 
     pub(crate) fn stand(&self, standing: Leadership) {
-        self.0.send_modify(|view| view.standing = standing);
+        self.0
+            .send_modify(|view| (view.standing, view.hidden_leader) = (standing, None));
+    }
+
+    /// Shows no leader to the services, or shows the last one again. [`Shared::stand`] replaces a hidden leader.
+    pub(super) fn hide_leader(&self, is_hidden: bool) {
+        self.0.send_modify(|view| match is_hidden {
+            true => view.hidden_leader = view.standing.leader.take(),
+            false => view.standing.leader = view.hidden_leader.take().or(view.standing.leader),
+        });
     }
 
     /// Stores the address of `node` until the caller drops `address`.

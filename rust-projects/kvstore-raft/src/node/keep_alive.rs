@@ -104,6 +104,7 @@ pub(super) mod tests {
             metrics: Arc::default(),
             client_runtime: tokio::runtime::Handle::current(),
             lines: Default::default(),
+            stalls: NodeHandle::new().0.stalls(),
         };
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();

@@ -23,7 +23,7 @@ use replica::{
 };
 use resp_server::{Client, Memory, coarse_time};
 use storage::file::{FileSystem, RealFs};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 use wire::Reply;
 
 use super::keep_alive::Arrivals;
@@ -186,6 +186,15 @@ pub(crate) enum NodeRequest {
     Stop,
 }
 
+impl NodeRequest {
+    /// Tells the client that the request was not executed. The sender of a question sees its channel close.
+    fn refuse(self) {
+        if let Self::Execute(.., asker) | Self::Lead(asker) | Self::Decided(_, asker) = self {
+            asker.tell(Answer::NoLeader);
+        }
+    }
+}
+
 /// A detailed report for operators and metrics.
 pub(crate) struct Report {
     pub(crate) status: Status,
@@ -296,7 +305,10 @@ type Item = (NodeRequest, Option<Permit>);
 struct Queues {
     clients: VecDeque<Item>,
     others: VecDeque<Item>,
+    /// Number of times that the node's thread has looked for a request. It wraps around.
     turn: u32,
+    /// True while clients are refused, because the node's thread takes no requests.
+    is_stuck: bool,
     /// True once the node's thread has started to take requests.
     is_taken_from: bool,
     is_stop_requested: bool,
@@ -323,6 +335,7 @@ struct Waiting {
     arrived: Condvar,
     keep_alives: Arrivals,
     disk_speeds: Arc<DiskSpeeds>,
+    stalls: watch::Sender<()>,
 }
 
 impl Waiting {
@@ -475,6 +488,32 @@ impl NodeHandle {
         self.waiting.queues().is_taken_from
     }
 
+    /// Returns a number that changes whenever the node's thread looks for a request.
+    pub(super) fn turn(&self) -> u32 {
+        self.waiting.queues().turn
+    }
+
+    /// Returns whether clients are refused, because the node's thread takes no requests.
+    pub(crate) fn is_stuck(&self) -> bool {
+        self.waiting.queues().is_stuck
+    }
+
+    /// Begins or ends refusing the requests of clients.
+    pub(super) fn set_stuck(&self, is_stuck: bool) {
+        self.waiting.queues().is_stuck = is_stuck;
+        if is_stuck {
+            let queued = std::mem::take(&mut self.waiting.queues().clients);
+            queued.into_iter().for_each(|(request, _)| request.refuse());
+            self.waiting.stalls.send_replace(());
+        }
+    }
+
+    /// Returns a receiver that is notified whenever the node's thread gets stuck. The listeners then close the connections of their clients,
+    /// because nothing else can end a request that the thread has already taken.
+    pub(crate) fn stalls(&self) -> watch::Receiver<()> {
+        self.waiting.stalls.subscribe()
+    }
+
     /// Adds a request to its queue. Returns false if the node has stopped.
     pub(crate) fn send(&self, input: NodeRequest) -> bool {
         self.put(input, None)
@@ -501,6 +540,7 @@ impl NodeHandle {
             return false;
         }
         match is_clients {
+            true if queues.is_stuck => input.refuse(),
             true => queues.clients.push_back((input, place)),
             false => queues.others.push_back((input, place)),
         }
@@ -605,7 +645,7 @@ impl NodeHandle {
         answered.await.unwrap_or(Answer::Unknown)
     }
 
-    /// Returns the node's status; `None` if it has stopped.
+    /// Returns the node's status; `None` if it has stopped or is stuck.
     pub(crate) async fn status(&self) -> Option<(Status, DataStatus)> {
         self.question(NodeRequest::Status).await
     }

@@ -8,7 +8,7 @@ mod attest;
 mod failover;
 
 use std::collections::VecDeque;
-use std::future::{pending, ready};
+use std::future::ready;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -83,6 +83,13 @@ pub(crate) async fn serve(
     let stats = Arc::clone(&inbox.metrics().clients);
     let clients = Arc::new(Clients::new(config, stats));
     let all = Arc::clone(&clients);
+    // This future never completes, so the server never shuts down.
+    let close_on_stalls = async {
+        let mut stalls = inbox.stalls();
+        while stalls.changed().await.is_ok() {
+            all.close_all();
+        }
+    };
     let queue = Arc::new(Queue::default());
     let handler = |client| {
         let (all, queue) = (Arc::clone(&all), Arc::clone(&queue));
@@ -91,7 +98,7 @@ pub(crate) async fn serve(
     match guard.client_tls {
         None => {
             let plain = |socket, _: &_| ready(Ok(socket));
-            resp_server::serve(listener, clients, plain, handler, pending()).await;
+            resp_server::serve(listener, clients, plain, handler, close_on_stalls).await;
         }
         Some(acceptor) => {
             let turns = Turns::default();
@@ -99,7 +106,7 @@ pub(crate) async fn serve(
                 let socket = resp_server::Throttled::of_client(socket, client);
                 handshake(acceptor.clone(), socket, turns.clone(), handshakes.clone())
             };
-            resp_server::serve(listener, clients, encrypted, handler, pending()).await;
+            resp_server::serve(listener, clients, encrypted, handler, close_on_stalls).await;
         }
     }
 }

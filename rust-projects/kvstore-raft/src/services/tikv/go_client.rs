@@ -56,7 +56,10 @@ impl Kv for PlacementService {
 #[tonic::async_trait]
 impl Health for PlacementService {
     async fn check(&self, _: Request<HealthCheckRequest>) -> Done<HealthCheckResponse> {
-        let status = ServingStatus::Serving.into();
+        let status = match self.store.is_stuck() {
+            true => ServingStatus::NotServing.into(),
+            false => ServingStatus::Serving.into(),
+        };
         Ok(Response::new(HealthCheckResponse { status }))
     }
 }

@@ -230,6 +230,10 @@ impl Store {
         self.inbox.metrics()
     }
 
+    pub(super) fn is_stuck(&self) -> bool {
+        self.inbox.is_stuck()
+    }
+
     pub(super) fn node(&self) -> raft::NodeId {
         self.shared.look().identity.node
     }

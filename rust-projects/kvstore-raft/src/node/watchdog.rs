@@ -1,0 +1,44 @@
+//! Sends clients to other nodes while the node's thread is stuck, for example in a system call on a disk that hangs.
+//!
+//! The other nodes elect a new leader by themselves. But the services of this node would keep naming the old one, and clients without a
+//! timeout would wait for ever.
+
+use std::time::Duration;
+
+use super::cluster_state::Shared;
+use super::request_queue::NodeHandle;
+
+/// Time between two checks. A running thread looks at its queue more often.
+const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+/// Shortest pause of the thread that counts as stuck, however short the election timeout is.
+const MIN_PAUSE: Duration = Duration::from_secs(5);
+
+/// Watches the node's thread. Never completes.
+pub(crate) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_timeout: Duration) {
+    let max_pause = MIN_PAUSE.max(election_timeout * raft::MAX_BUSY_TIMEOUTS);
+    let (mut turn, mut pause, mut is_stuck) = (inbox.turn(), Duration::ZERO, false);
+    loop {
+        tokio::time::sleep(CHECK_INTERVAL).await;
+        let previous = std::mem::replace(&mut turn, inbox.turn());
+        // The clients of a single node have no other node to go to.
+        let has_peers = shared.look().registry.members().count() > 1;
+        // Add up the checks instead of reading the clock, so that a pause of the whole process does not count.
+        pause = match turn == previous && has_peers && inbox.is_taken_from() {
+            true => pause + CHECK_INTERVAL,
+            false => Duration::ZERO,
+        };
+        if is_stuck == (pause >= max_pause) {
+            continue;
+        }
+        is_stuck = !is_stuck;
+        shared.hide_leader(is_stuck);
+        inbox.set_stuck(is_stuck);
+        match is_stuck {
+            true => tracing::warn!(
+                seconds = pause.as_secs(),
+                "this node has stopped processing requests, and refuses clients until it continues: check its disk"
+            ),
+            false => tracing::info!("this node processes requests again"),
+        }
+    }
+}
