@@ -18,7 +18,7 @@ mod strace;
 pub use hint::Hint;
 pub use json_lines::JsonLines;
 pub use lessons::Lesson;
-pub use process::{Output, Process, Program, Status, quote};
+pub use process::{Output, Process, Program, Status, quote, start_cleaner};
 use stage::Rule;
 pub use stage::{Failure, Outcome, Stage, Stop, Trial};
 

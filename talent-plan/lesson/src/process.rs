@@ -3,7 +3,7 @@
 use std::fmt;
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom};
-use std::os::unix::process::ExitStatusExt;
+use std::os::unix::process::{CommandExt, ExitStatusExt};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
@@ -13,7 +13,10 @@ use rustix::process::{
     Pid, PidfdFlags, Resource, Rlimit, Signal, kill_process, pidfd_open, prlimit,
 };
 
+/// An environment variable of all processes of the learner's program. Its value is the id of this process, a colon, and a directory.
 const MARK: &str = "KEYPROOF_LESSON_TRIAL";
+/// An environment variable that makes this tool a cleaner: see [`start_cleaner`]. Its value is the id of the process that it cleans up after.
+const CLEANER: &str = "KEYPROOF_LESSON_CLEANER";
 /// The largest file that a process may write, in bytes. Without a limit, an endless loop that prints would fill the disk.
 const LARGEST_FILE: u64 = 1 << 30;
 
@@ -25,7 +28,7 @@ pub struct Program {
     /// The file that is started for the first word.
     executable: PathBuf,
     /// The value of the environment variable [`MARK`] for all processes of the program.
-    mark: PathBuf,
+    mark: String,
 }
 
 impl Program {
@@ -48,37 +51,21 @@ impl Program {
         Some(Self {
             words,
             executable,
-            mark: PathBuf::new(),
+            mark: format!("{}:", std::process::id()),
         })
     }
 
-    /// Returns a copy whose processes [`Self::kill_all`] can find. `mark` must be unique on this machine.
-    pub(crate) fn marked(&self, mark: &Path) -> Self {
-        let mark = mark.to_owned();
+    /// Returns a copy whose processes [`Self::kill_all`] can find. No other program of this process may use `directory`.
+    pub(crate) fn marked(&self, directory: &Path) -> Self {
         Self {
-            mark,
+            mark: format!("{}:{}", std::process::id(), directory.display()),
             ..self.clone()
         }
     }
 
     /// Kills all processes that the marked program has left behind, such as the workers of a server that has crashed.
     pub(crate) fn kill_all(&self) {
-        let variable = [
-            MARK.as_bytes(),
-            b"=",
-            self.mark.as_os_str().as_encoded_bytes(),
-        ]
-        .concat();
-        for process in all_processes() {
-            let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
-            if environment
-                .split(|byte| *byte == 0)
-                .any(|other| other == variable)
-            {
-                // The process may have ended in the meantime.
-                let _ = kill_process(process, Signal::KILL);
-            }
-        }
+        kill_marked(|mark| mark == self.mark);
     }
 
     /// Returns a command that starts the program.
@@ -109,6 +96,40 @@ impl fmt::Display for Program {
         let words: Vec<_> = self.words.iter().map(|word| quote(word)).collect();
         formatter.write_str(&words.join(" "))
     }
+}
+
+/// Kills the processes whose [`MARK`] has a value that `is_wanted` accepts.
+fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
+    for process in all_processes() {
+        let environment = fs::read(format!("/proc/{process}/environ")).unwrap_or_default();
+        let environment = String::from_utf8_lossy(&environment);
+        let mut variables = environment.split('\0').filter_map(|it| it.split_once('='));
+        if variables.any(|(name, value)| name == MARK && is_wanted(value)) {
+            // The process may have ended in the meantime.
+            let _ = kill_process(process, Signal::KILL);
+        }
+    }
+}
+
+/// Starts a second process of this tool, which kills the learner's programs when this process ends, even by Ctrl-C or `kill -9`. Keep the
+/// result until then.
+///
+/// `main` must call this first. In the second process, the function does not return.
+pub fn start_cleaner() -> io::Result<Child> {
+    if let Ok(parent) = std::env::var(CLEANER) {
+        // The input ends when the parent ends.
+        let _ = io::stdin().read_to_end(&mut Vec::new());
+        kill_marked(|mark| mark.split(':').next() == Some(&parent));
+        std::process::exit(0);
+    }
+    Command::new(std::env::current_exe()?)
+        .env(CLEANER, std::process::id().to_string())
+        // Ctrl-C reaches only the process group of the parent.
+        .process_group(0)
+        .stdin(Stdio::piped())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+        .spawn()
 }
 
 /// Returns the interpreter that `name` starts, if it is Python. Version managers put a slow script in front of it.

@@ -1,6 +1,8 @@
 //! The learner's repository, and its file `lesson.toml`.
 
-use std::fs;
+use std::fs::{self, File};
+use std::io::{ErrorKind, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
@@ -12,6 +14,8 @@ use crate::{Error, Lesson, Process, Program, course, lessons};
 pub const DONE: &str = "done";
 
 const FILE: &str = "lesson.toml";
+/// The file that marks a directory of `lesson repair`. It contains the name of the bug.
+pub const REPAIR_MARKER: &str = ".lesson-repair";
 
 /// The end of `lesson.toml`, after the part that comes from the starter.
 const PROGRESS: &str =
@@ -33,6 +37,74 @@ pub struct Repository {
     pub lesson: String,
     /// The name of the first stage that has not passed yet, or [`DONE`].
     pub stage: String,
+    /// The directory, while this process has locked it.
+    #[serde(skip)]
+    _lock: Option<File>,
+}
+
+/// Returns the nearest `lesson.toml` or [`REPAIR_MARKER`] in the current directory or above it.
+///
+/// # Errors
+///
+/// Fails if another user may have put the file there, because it decides which commands this tool runs.
+pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
+    let current = std::env::current_dir()?;
+    let in_directory = |directory: &Path| [REPAIR_MARKER, FILE].map(|name| directory.join(name));
+    let mut paths = current.ancestors().flat_map(in_directory);
+    let Some(path) = paths.find(|path| path.is_file()) else {
+        return Ok(None);
+    };
+    let owner = path.symlink_metadata()?.uid();
+    // In a container, the learner's own repository often belongs to another user.
+    let is_chosen = path.parent() == Some(&current) && owner == current.metadata()?.uid();
+    if owner == rustix::process::geteuid().as_raw() || is_chosen {
+        return Ok(Some(path));
+    }
+    let path = path.display();
+    Err(
+        format!("{path} belongs to another user; go to the top directory of your repository")
+            .into(),
+    )
+}
+
+/// Creates `directory`, and calls `fill`. If `fill` fails without creating a file, a new directory is removed again.
+///
+/// # Errors
+///
+/// Fails if the directory exists and is not empty.
+pub fn fill_new_directory<T>(
+    directory: &Path,
+    fill: impl FnOnce() -> Result<T, Error>,
+) -> Result<T, Error> {
+    let (path, existed) = (directory.display(), directory.exists());
+    // Create it first: a path such as `missing/../old` cannot be read before.
+    let entries = fs::create_dir_all(directory).and_then(|()| fs::read_dir(directory));
+    let mut entries = entries.map_err(|error| match error.kind() {
+        ErrorKind::AlreadyExists => format!("{path} is a file; choose a new directory"),
+        _ => format!("cannot create {path}: {error}"),
+    })?;
+    if entries.next().is_some() {
+        return Err(format!("{path} is not empty; choose a new directory").into());
+    }
+    fill().inspect_err(|_| {
+        if !existed {
+            let _ = fs::remove_dir(directory);
+        }
+    })
+}
+
+/// Replaces the file or the symbolic link at `path`. After a failure, such as a full disk, the old content remains.
+pub fn replace_file(path: &Path, content: &[u8]) -> Result<(), Error> {
+    let replace = || -> Result<(), Error> {
+        let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        file.write_all(content)?;
+        if let Ok(old) = path.metadata() {
+            file.as_file().set_permissions(old.permissions())?;
+        }
+        file.persist(path)?;
+        Ok(())
+    };
+    replace().map_err(|error| format!("cannot write {}: {error}", path.display()).into())
 }
 
 impl Repository {
@@ -47,20 +119,13 @@ impl Repository {
         solved: &[&Lesson],
         language: &str,
     ) -> Result<Self, Error> {
-        if fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
-            return Err(format!(
-                "{} is not empty; choose a new directory",
-                directory.display()
-            )
-            .into());
-        }
-        let settings = if language == "empty" {
-            fs::create_dir_all(directory)?;
-            fs::read_to_string(course::path("starters/empty.toml")?)?
-        } else {
+        let settings = fill_new_directory(directory, || {
+            if language == "empty" {
+                return Ok(fs::read_to_string(course::path("starters/empty.toml")?)?);
+            }
             course::copy(lesson, solved, language, directory)?;
-            fs::read_to_string(directory.join(FILE))?
-        };
+            Ok(fs::read_to_string(directory.join(FILE))?)
+        })?;
         fs::write(directory.join(FILE), settings + PROGRESS)?;
         fs::write(
             directory.join(".gitignore"),
@@ -73,11 +138,8 @@ impl Repository {
 
     /// Opens the repository that contains the current directory.
     pub fn current() -> Result<Self, Error> {
-        let current = std::env::current_dir()?;
-        let directory = current
-            .ancestors()
-            .find(|directory| directory.join(FILE).is_file());
-        Self::open(directory.ok_or(
+        let file = nearest_file()?.filter(|file| file.ends_with(FILE));
+        Self::open(file.as_deref().and_then(Path::parent).ok_or(
             "this directory has no lesson.toml; go to your repository, or create one with `lesson new my-store --python`",
         )?)
     }
@@ -91,6 +153,20 @@ impl Repository {
         let mut repository: Self = toml::from_str(&text).map_err(|error| failed(&error))?;
         repository.directory = directory.canonicalize()?;
         Ok(repository)
+    }
+
+    /// Waits until no other `lesson` works in the repository, and keeps others out until the result is dropped.
+    pub fn lock(self) -> Result<Self, Error> {
+        let lock = File::open(&self.directory)?;
+        if let Err(fs::TryLockError::WouldBlock) = lock.try_lock() {
+            eprintln!("Waiting for another `lesson` in this repository.");
+            lock.lock()?;
+        }
+        // The other process may have saved its progress.
+        Ok(Self {
+            _lock: Some(lock),
+            ..Self::open(&self.directory)?
+        })
     }
 
     /// Returns the current lesson.
@@ -123,18 +199,27 @@ impl Repository {
             return Ok(());
         }
         let path = self.directory.join(FILE);
-        let updated = |line: &str| match line.split('=').next().map(str::trim) {
-            Some("lesson") => format!("lesson = \"{lesson}\"\n"),
-            Some("stage") => format!("stage = \"{stage}\"\n"),
-            _ => format!("{line}\n"),
-        };
-        fs::write(
-            &path,
-            fs::read_to_string(&path)?
-                .lines()
-                .map(updated)
-                .collect::<String>(),
-        )?;
+        let text = fs::read_to_string(&path)?;
+        let mut lines: Vec<String> = text
+            .lines()
+            .map(|line| {
+                format!(
+                    "{line}
+"
+                )
+            })
+            .collect();
+        for (key, value) in [("lesson", lesson), ("stage", stage)] {
+            // Take the last line with this key: an earlier one may be a part of the build command.
+            let has_key = |line: &&mut String| line.split('=').next().map(str::trim) == Some(key);
+            if let Some(line) = lines.iter_mut().rfind(has_key) {
+                *line = format!(
+                    "{key} = \"{value}\"
+"
+                );
+            }
+        }
+        replace_file(&path, lines.concat().as_bytes())?;
         (self.lesson, self.stage) = (lesson.to_owned(), stage.to_owned());
         Ok(())
     }

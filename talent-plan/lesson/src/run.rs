@@ -35,6 +35,10 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
 
 /// Removes a directory, if it exists. If the learner's shell is in it, removes only its contents.
 fn clear(directory: &Path) {
+    // Never follow a symbolic link.
+    if fs::remove_file(directory).is_ok() {
+        return;
+    }
     for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
         let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
     }

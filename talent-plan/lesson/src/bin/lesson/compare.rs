@@ -69,7 +69,7 @@ const MEASURES: [(&str, &str); 5] = [
 const BAR: f64 = 40.0;
 
 pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
-    let repository = Repository::current()?;
+    let repository = Repository::current()?.lock()?;
     let current = repository.current_lesson()?;
     let finished = match repository.stage.as_str() {
         DONE => Some(current),

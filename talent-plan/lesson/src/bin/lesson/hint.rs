@@ -5,7 +5,7 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use lesson::repository::Repository;
+use lesson::repository::{Repository, replace_file};
 use lesson::{Error, Hint};
 use serde::{Deserialize, Serialize};
 
@@ -42,9 +42,9 @@ pub(crate) fn save(repository: &Repository, hint: Option<(Hint, String)>) -> Res
     match (hint, load(repository)) {
         (Some((hint, stage)), Some(saved))
             if saved.hint.question == hint.question && saved.stage == stage => {}
-        (Some((hint, stage)), _) => fs::write(
-            path(repository),
-            serde_json::to_vec(&Saved {
+        (Some((hint, stage)), _) => replace_file(
+            &path(repository),
+            &serde_json::to_vec(&Saved {
                 hint,
                 level: 0,
                 stage,
@@ -60,7 +60,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let repository = Repository::current()?;
     let mut saved = load(&repository).ok_or("no stage has failed; run `lesson` first")?;
     saved.level = arguments.level.unwrap_or(saved.level.min(2) + 1);
-    fs::write(path(&repository), serde_json::to_vec(&saved)?)?;
+    replace_file(&path(&repository), &serde_json::to_vec(&saved)?)?;
     let mut stdout = command_line::stdout();
     writeln!(
         stdout,

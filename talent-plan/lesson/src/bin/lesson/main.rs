@@ -51,9 +51,11 @@ enum Command {
 }
 
 fn main() -> ExitCode {
+    // The lessons also work without the cleaner.
+    let _cleaner = lesson::start_cleaner();
     let arguments: Arguments = command_line::parse();
     let result = match arguments.command {
-        None if repair::is_in_copy() => repair::check(),
+        None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
         None => test::run(&arguments.test),
         Some(Command::Hint(_)) if repair::is_in_copy() => repair::hint(),
         Some(Command::New(arguments)) => new::run(&arguments),

@@ -75,7 +75,9 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         lesson.title
     );
     println!("  1. Read {}", course::path(lesson.page)?.display());
-    println!("  2. cd {}", quote(&directory.to_string_lossy()));
+    let directory = quote(&directory.to_string_lossy());
+    let prefix = if directory.starts_with('-') { "./" } else { "" };
+    println!("  2. cd {prefix}{directory}");
     println!("  3. Run `lesson`. It shows the first thing that your program does not do yet.");
     Ok(ExitCode::SUCCESS)
 }

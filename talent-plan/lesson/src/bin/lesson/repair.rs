@@ -6,12 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, ExitCode, Stdio};
 use std::time::SystemTime;
 
+use lesson::repository::{REPAIR_MARKER, fill_new_directory, nearest_file};
 use lesson::{Error, course, quote};
 use planted_bugs::{Bug, FOLDER, SEEDS_VARIABLE, TestName, ran_nothing};
 use serde::Deserialize;
-
-/// The file in the copy that contains the name of the exercise.
-const MARKER: &str = ".lesson-repair";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -115,7 +113,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     }
     let default = PathBuf::from(format!("repair-{name}"));
     let directory = arguments.directory.as_ref().unwrap_or(&default);
-    create(&exercise, directory)?;
+    fill_new_directory(directory, || create(&exercise, directory))?;
     let path = directory.to_string_lossy();
     println!(
         "Created {path}, a copy of keyproof with one bug. {}\n",
@@ -131,10 +129,6 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
 
 /// Copies the repository without its history to `directory`, and plants the bug.
 fn create(exercise: &Exercise, directory: &Path) -> Result<(), Error> {
-    if fs::read_dir(directory).is_ok_and(|mut entries| entries.next().is_some()) {
-        let path = directory.display();
-        return Err(format!("{path} is not empty; choose a new directory").into());
-    }
     let root = course::root()?;
     let listing = git(&root, &["ls-files", "-z"])?;
     let mut files: Vec<_> = listing.split_terminator('\0').collect();
@@ -160,7 +154,7 @@ fn create(exercise: &Exercise, directory: &Path) -> Result<(), Error> {
     for file in files {
         File::open(directory.join(file))?.set_modified(now)?;
     }
-    fs::write(directory.join(MARKER), &exercise.name)?;
+    fs::write(directory.join(REPAIR_MARKER), &exercise.name)?;
     // After this, `git diff` shows only the learner's changes.
     git(directory, &["add", "--all"])?;
     Ok(())
@@ -194,8 +188,8 @@ fn git(directory: &Path, arguments: &[&str]) -> Result<String, Error> {
 
 /// Returns the root of the copy that contains the current directory.
 fn current_copy() -> Option<PathBuf> {
-    let current = std::env::current_dir().ok()?;
-    let copy = current.ancestors().find(|path| path.join(MARKER).is_file());
+    let marker = nearest_file().ok()??;
+    let copy = marker.parent().filter(|_| marker.ends_with(REPAIR_MARKER));
     copy.map(Path::to_owned)
 }
 
@@ -206,7 +200,7 @@ pub(crate) fn is_in_copy() -> bool {
 
 fn current() -> Result<(PathBuf, Exercise), Error> {
     let copy = current_copy().ok_or("go to a directory that `lesson repair` has created")?;
-    let exercise = Exercise::find(fs::read_to_string(copy.join(MARKER))?.trim())?;
+    let exercise = Exercise::find(fs::read_to_string(copy.join(REPAIR_MARKER))?.trim())?;
     Ok((copy, exercise))
 }
 

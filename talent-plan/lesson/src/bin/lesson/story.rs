@@ -32,7 +32,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     }
     let directory = tempfile::tempdir()?;
     let repository = if arguments.mine {
-        Repository::current()?
+        Repository::current()?.lock()?
     } else {
         let solved = [lesson.earlier(), vec![lesson]].concat();
         Repository::create(directory.path(), lesson, &solved, "python")?

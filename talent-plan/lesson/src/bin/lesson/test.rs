@@ -30,7 +30,7 @@ pub(crate) struct Arguments {
     json: bool,
     /// Test this program instead of the one in lesson.toml
     #[arg(last = true, value_name = "PROGRAM", requires = "lesson")]
-    program: Vec<String>,
+    pub(crate) program: Vec<String>,
 }
 
 /// A stage that did not pass.
@@ -47,7 +47,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         return Ok(exit_code(first.as_ref()));
     }
     let build = || -> Result<_, Error> {
-        let repository = Repository::current()?;
+        let repository = Repository::current()?.lock()?;
         Ok((repository.build()?, repository))
     };
     let test = |(program, repository)| test_repository(arguments, repository, &program);

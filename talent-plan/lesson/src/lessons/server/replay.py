@@ -1,5 +1,5 @@
 """Repeats the steps of a stage that failed. The steps are at the end of this file, and you can change them."""
-import itertools, os, re, resource, shutil, signal, socket, subprocess, time
+import itertools, os, re, resource, shutil, signal, socket, subprocess, tempfile, time
 
 clients, events, server, port = {}, [], None, None
 
@@ -106,7 +106,8 @@ def replay(steps, attempts):
     """Runs the steps until a reply is wrong, and prints the last events. A race may need several attempts."""
     limit = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     resource.setrlimit(resource.RLIMIT_NOFILE, (min(limit, 8192), limit))
-    os.chdir(os.path.dirname(os.path.abspath(__file__)))
+    os.chdir(tempfile.mkdtemp(prefix="replay-", dir=os.path.dirname(os.path.abspath(__file__))))
+    print(f"The server's files are in {os.path.abspath('data')}")
     for _ in range(attempts):
         shutil.rmtree("data", ignore_errors=True)
         os.mkdir("data")

@@ -1,0 +1,115 @@
+//! Tests that `lesson` leaves the learner's files and machine as it found them.
+
+use std::fs;
+use std::io::{BufRead, BufReader};
+use std::os::unix::fs::{chown, symlink};
+use std::path::Path;
+use std::process::{Command, Stdio};
+
+use lesson::repository::Repository;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::process::{Pid, PidfdFlags, pidfd_open};
+use tempfile::TempDir;
+
+fn lesson(directory: &Path) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_lesson"));
+    command.current_dir(directory);
+    command
+}
+
+fn errors(command: &mut Command) -> String {
+    String::from_utf8(command.output().expect("lesson").stderr).expect("text")
+}
+
+/// Returns a repository at the first stage, whose program is a shell script.
+fn repository(build: &str, script: &str) -> TempDir {
+    let directory = tempfile::tempdir().expect("a directory");
+    let settings = format!(
+        "build = '''{build}'''\nprogram = ['sh', 'script']\nlesson = '1'\nstage = 'version'\n"
+    );
+    fs::write(directory.path().join("lesson.toml"), settings).expect("a new file");
+    fs::write(directory.path().join("script"), script).expect("a new file");
+    directory
+}
+
+#[test]
+fn new_refuses_a_used_directory_under_any_name() {
+    let used = repository("", "");
+    let error = errors(lesson(used.path()).args(["new", "missing/..", "--python"]));
+    assert!(error.contains("is not empty"), "{error}");
+}
+
+#[test]
+fn symbolic_links_among_the_files_of_failures_are_not_followed() {
+    let (directory, other) = (repository("", ""), tempfile::tempdir().unwrap());
+    let (failures, thesis) = (
+        directory.path().join(".lesson"),
+        other.path().join("thesis"),
+    );
+    fs::write(&thesis, "text").unwrap();
+    fs::create_dir(&failures).unwrap();
+    symlink(other.path(), failures.join("1-version")).unwrap();
+    symlink(&thesis, failures.join("hint.json")).unwrap();
+    let output = lesson(directory.path()).output().unwrap();
+    assert_eq!(output.status.code(), Some(1), "{output:?}");
+    assert_eq!(fs::read_to_string(thesis).unwrap(), "text");
+}
+
+#[test]
+fn settings_of_another_user_are_not_run() {
+    let shared = repository("echo ran >&2", "");
+    if chown(shared.path().join("lesson.toml"), Some(65_534), None).is_err() {
+        return lesson::run::skip("only root can give a file to another user");
+    }
+    let error = errors(&mut lesson(shared.path()));
+    assert!(error.contains("belongs to another user"), "{error}");
+}
+
+#[test]
+fn progress_does_not_change_the_build_command() {
+    let directory = repository("\nstage=release\n", "");
+    let mut repository = Repository::open(directory.path()).unwrap();
+    repository.save_progress("2", "restart").unwrap();
+    let text = fs::read_to_string(directory.path().join("lesson.toml")).unwrap();
+    assert!(text.contains("\nstage=release\n"), "{text}");
+    assert_eq!(Repository::open(directory.path()).unwrap().stage, "restart");
+}
+
+#[test]
+fn second_run_waits_for_the_first() {
+    let directory = repository("", "");
+    let first = Repository::open(directory.path()).unwrap().lock().unwrap();
+    let mut command = lesson(directory.path());
+    let piped = command.stdout(Stdio::null()).stderr(Stdio::piped());
+    let mut second = piped.spawn().unwrap();
+    let mut errors = BufReader::new(second.stderr.take().unwrap()).lines();
+    assert!(errors.next().unwrap().unwrap().starts_with("Waiting"));
+    drop(first);
+    assert_eq!(second.wait().unwrap().code(), Some(1));
+}
+
+#[test]
+fn program_ends_when_the_tool_is_killed() {
+    let script = "echo $$ > \"$(dirname \"$0\")/id\"; exec sleep 600";
+    let directory = repository("", script);
+    let pipe = directory.path().join("id");
+    assert!(
+        Command::new("mkfifo")
+            .arg(&pipe)
+            .status()
+            .unwrap()
+            .success()
+    );
+    let mut command = lesson(directory.path());
+    let mut tool = command.stdout(Stdio::null()).spawn().unwrap();
+    let id = fs::read_to_string(pipe).unwrap().trim().parse().unwrap();
+    let program = pidfd_open(Pid::from_raw(id).unwrap(), PidfdFlags::empty()).unwrap();
+    tool.kill().unwrap();
+    tool.wait().unwrap();
+    let limit = Timespec {
+        tv_sec: 60,
+        tv_nsec: 0,
+    };
+    let ended = poll(&mut [PollFd::new(&program, PollFlags::IN)], Some(&limit));
+    assert_eq!(ended, Ok(1));
+}
