@@ -162,7 +162,8 @@ fn record(
     if disk.files(Version::Written, Version::Written) != store.files()? {
         return Err(Stop::CannotTest(
             "your program changes files in a way that this stage cannot follow: for example with mmap, io_uring, links or a file copy.\n\
-             This is not a mistake. To be tested, use only write, truncate, rename and delete, and only files in the current directory."
+             This is not a mistake. To be tested, use only write, truncate, rename and delete, and only files in the current directory.\n\
+             The stage copies this directory, so do not store its absolute path."
                 .into(),
         ));
     }
@@ -277,6 +278,15 @@ impl Test<'_> {
         }
         store.why = "after a crash, the store must accept new values, and find them again.".into();
         store.set("new", "1")?;
-        store.get("new", &[Some("1")])
+        store.get("new", &[Some("1")])?;
+        if self.allowed.contains_key("old") && matches!(self.crash, Crash::Kill | Crash::TornWrite)
+        {
+            store.why = "after a crash during a compaction, the next compaction must work, whatever files are left.".into();
+            let value = large(OVERWRITES + 1);
+            store.set("a", &value)?;
+            store.get("a", &[Some(&value)])?;
+            store.get("old", &[Some("1")])?;
+        }
+        Ok(())
     }
 }

@@ -94,8 +94,18 @@ impl Disk {
             }
             Change::CreateDirectory(name) => drop(names.insert(name.clone(), None)),
             Change::Rename(old, new) => {
-                if let Some(file) = names.remove(old) {
-                    names.insert(new.clone(), file);
+                // A directory takes its contents along.
+                let moved: Vec<_> = names
+                    .extract_if(.., |name, _| name.starts_with(old))
+                    .collect();
+                for (name, file) in moved {
+                    let inside = name.iter().skip(old.iter().count());
+                    let target: PathBuf = new.iter().chain(inside).collect();
+                    // The names in a synced directory stay synced. They count once its new name is synced too.
+                    if let Some(synced) = synced_names.get(&name).filter(|_| name != *old) {
+                        synced_names.insert(target.clone(), *synced);
+                    }
+                    names.insert(target, file);
                 }
             }
             Change::Remove(name) => self.deleted.extend(names.remove_entry(name)),

@@ -268,8 +268,6 @@ fn full_disk(trial: &Trial) -> Outcome {
 }
 
 fn flipped_bit(trial: &Trial) -> Outcome {
-    /// The stage changes at most this number of bytes in each file, because each one costs a start of the program.
-    const MOST_BYTES: usize = 200;
     let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
     for (key, value) in [("a", "old"), ("a", "new"), ("b", "last")] {
         store.set(key, value)?;
@@ -277,12 +275,7 @@ fn flipped_bit(trial: &Trial) -> Outcome {
     let files = store.files()?;
     for (name, bytes) in &files {
         let Some(bytes) = bytes else { continue };
-        // Zeros at the end are space that the program has reserved.
-        let used = bytes
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |last| last + 1);
-        for offset in (0..used).step_by(used / MOST_BYTES + 1) {
+        for offset in offsets_to_damage(bytes) {
             let mut damaged = bytes.clone();
             damaged[offset] ^= 1 << (offset % 7);
             let change = format!("from {:#04x} to {:#04x}", bytes[offset], damaged[offset]);
@@ -298,12 +291,33 @@ fn flipped_bit(trial: &Trial) -> Outcome {
                     name.display()
                 ),
             ];
-            let output = store.run(&["get", "a"])?;
-            let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
-            if !is_error && !Reply::value(Some("new")).matches(&output) {
-                return Err(store.wrong_output("\"new\", or an exit code other than 0", &output));
+            // The store may drop the last record, as after an interrupted write.
+            for (key, values) in [("a", &[Some("new")][..]), ("b", &[Some("last"), None])] {
+                let output = store.run(&["get", key])?;
+                let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
+                let allowed = values.iter().copied().map(Reply::value);
+                if !is_error && !allowed.clone().any(|reply| reply.matches(&output)) {
+                    let allowed: String = allowed.map(|reply| format!("{reply}\nor ")).collect();
+                    return Err(
+                        store.wrong_output(&(allowed + "an exit code other than 0"), &output)
+                    );
+                }
             }
         }
     }
     Ok(None)
+}
+
+/// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one costs two starts of the program.
+fn offsets_to_damage(bytes: &[u8]) -> impl Iterator<Item = usize> {
+    const MOST_BYTES: usize = 200;
+    // Zeros at the end are space that the program has reserved.
+    let used = bytes
+        .iter()
+        .rposition(|byte| *byte != 0)
+        .map_or(0, |last| last + 1);
+    let is_value =
+        |at: &usize| bytes[*at..].starts_with(b"new") || bytes[*at..].starts_with(b"last");
+    let values = (0..used).filter(is_value).take(MOST_BYTES);
+    values.chain((0..used).step_by(used / MOST_BYTES + 1))
 }

@@ -149,8 +149,13 @@ impl<'a> Store<'a> {
                 if entry.file_type()?.is_dir() {
                     directories.push(name.clone());
                     files.insert(name, None);
-                } else {
+                } else if entry.path().is_file() {
                     files.insert(name, Some(fs::read(entry.path())?));
+                } else {
+                    return Err(io::Error::other(format!(
+                        "this stage cannot copy {}; use only regular files and directories",
+                        name.display()
+                    )));
                 }
             }
         }

@@ -130,6 +130,12 @@ pub(super) fn timer(trial: &Trial) -> Outcome {
     );
     let got = format!("`wake` was {wake}, and it started an election");
     server.expect(server.answer.term == term, &expected, &got, &rules::TIMER)?;
+    // Each vote postpones the server's own election. Its log may have an entry by now.
+    for term in term + 1..=term + 11 {
+        server.expect_vote(3, term, (1, term - 1), true, &rules::GRANT)?;
+        server.wait(100, |_| false)?;
+        server.expect_state(Role::Follower, term, &rules::TIMER)?;
+    }
     Ok(None)
 }
 
@@ -236,6 +242,26 @@ pub(super) fn commit(trial: &Trial) -> Outcome {
         &json!(server.answer.apply),
         &rules::COMMIT,
     )?;
+    drop(server);
+    leads_twice(trial)
+}
+
+/// Checks that a leader of five servers does not count the copies that it has heard of in an earlier term.
+fn leads_twice(trial: &Trial) -> Outcome {
+    let mut server = Script::start(trial, 5)?;
+    server.elect()?;
+    for command in ["a", "b"] {
+        server.event(json!({"event": "propose", "command": command}))?;
+    }
+    server.receive(2, &acknowledgement(&json!(1), 2))?;
+    server.expect_applied(1, &[], &rules::COMMIT)?;
+    server.expect_accepted(&append(2, EMPTY, &[(2, "x")], 0), 1, &rules::CONFLICT)?;
+    server.elect()?;
+    server.event(json!({"event": "propose", "command": "c"}))?;
+    for (from, term) in [(3, 3), (4, 1)] {
+        server.receive(from, &acknowledgement(&json!(term), 2))?;
+        server.expect_applied(1, &[], &rules::OLD_COPIES)?;
+    }
     Ok(None)
 }
 
@@ -243,6 +269,8 @@ pub(super) fn saved_vote(trial: &Trial) -> Outcome {
     let mut server = Script::start(trial, 3)?;
     // The term rises first, so that the vote is the only change of its answer.
     server.receive(3, &append(4, EMPTY, &[], 0))?;
+    server.restart()?;
+    server.expect_state(Role::Follower, 4, &rules::SAVE_VOTE)?;
     server.expect_vote(3, 4, EMPTY, true, &rules::GRANT)?;
     server.restart()?;
     server.expect_state(Role::Follower, 4, &rules::SAVE_VOTE)?;
@@ -310,15 +338,42 @@ pub(super) fn compact(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
+/// Returns an `InstallSnapshot`. `last` is the index and the term of its last entry.
+fn snapshot(term: u64, last: (u64, u64), data: &str) -> Value {
+    json!({"type": "InstallSnapshot", "term": term, "lastIncludedIndex": last.0, "lastIncludedTerm": last.1, "data": data})
+}
+
 pub(super) fn install(trial: &Trial) -> Outcome {
+    snapshot_beyond_the_log(trial)?;
+    snapshot_inside_the_log(trial)
+}
+
+fn snapshot_inside_the_log(trial: &Trial) -> Outcome {
     let mut server = with_three_entries(trial)?;
-    let snapshot = json!({"type": "InstallSnapshot", "term": 2, "lastIncludedIndex": 20, "lastIncludedTerm": 2, "data": "twenty"});
+    server.expect_accepted(&snapshot(1, (1, 1), "one"), 1, &rules::INSTALL)?;
+    server.expect_accepted(&append(1, (3, 1), &[], 0), 3, &rules::LATER_ENTRIES)?;
+    server.expect_accepted(&snapshot(2, (2, 2), "two"), 2, &rules::INSTALL)?;
+    server.expect_vote(3, 3, (3, 1), false, &rules::LATER_ENTRIES)?;
+    server.receive(2, &snapshot(2, (9, 2), "nine"))?;
+    expect_installed(&server, &Value::Null, &rules::OLDER_TERM)?;
+    server.time_out()?;
+    server.expect_accepted(&snapshot(4, (9, 2), "nine"), 9, &rules::INSTALL)?;
+    server.expect_state(Role::Follower, 4, &rules::SNAPSHOT_AS_HEARTBEAT)?;
+    Ok(None)
+}
+
+fn snapshot_beyond_the_log(trial: &Trial) -> Outcome {
+    let mut server = with_three_entries(trial)?;
+    server.expect_accepted(&append(1, (3, 1), &[], 1), 3, &rules::APPEND)?;
+    let snapshot = snapshot(2, (20, 2), "twenty");
     server.expect_accepted(&snapshot, 20, &rules::INSTALL)?;
     expect_installed(
         &server,
         &json!({"index": 20, "state": "twenty"}),
         &rules::INSTALL,
     )?;
+    // The state machine has taken this snapshot before it got the leader's.
+    server.event(json!({"event": "snapshot", "index": 1, "state": "one"}))?;
     server.expect_accepted(
         &append(2, (20, 2), &[(2, "x")], 21),
         21,
@@ -424,6 +479,15 @@ pub(super) fn repeated(trial: &Trial) -> Outcome {
         &json!(4),
         &rules::ONCE,
     )?;
+    // A second execution of the first `put` would undo the other client's.
+    for (request, command, result) in [
+        ((1, 3), json!(["put", "y", 10]), json!("OK")),
+        ((2, 3), json!(["put", "y", 20]), json!("OK")),
+        ((1, 3), json!(["put", "y", 10]), json!("OK")),
+        ((2, 4), json!(["increment", "y"]), json!(21)),
+    ] {
+        expect_result(&mut server, request, &command, &result, &rules::ONCE)?;
+    }
     Ok(None)
 }
 

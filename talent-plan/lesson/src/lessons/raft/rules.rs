@@ -245,6 +245,15 @@ pub(super) const FIGURE_8: Rule = Rule {
     },
 };
 
+pub(super) const OLD_COPIES: Rule = Rule {
+    why: "a leader counts only the copies that followers have confirmed in its current term",
+    hint: Hint {
+        question: "A follower has confirmed entry 2 in term 1. Is this the same entry 2 that the leader has in term 3?",
+        idea: "Set `matchIndex` of all followers to 0 after each election, and ignore each reply from an earlier term.",
+        solution: ("2b/python/replication.py", "def become_leader"),
+    },
+};
+
 pub(super) const AGREES: Rule = Rule {
     why: "all servers of a connected majority must apply a new command",
     hint: Hint {
@@ -314,6 +323,24 @@ pub(super) const INSTALL: Rule = Rule {
         question: "Is the snapshot newer than what your server has applied? Do its index and its state belong together?",
         idea: "Install a snapshot only if its index is higher than your commit index, and reply with success in both cases. Ignore an event `snapshot` that is older than your latest snapshot.",
         solution: ("2d/python/snapshots.py", "def on_InstallSnapshot("),
+    },
+};
+
+pub(super) const LATER_ENTRIES: Rule = Rule {
+    why: "a follower keeps the entries after a snapshot exactly if it has the snapshot's last entry, with the same term (figure 13, steps 6 and 7)",
+    hint: Hint {
+        question: "The snapshot ends in the middle of your log. Which later entries may the leader have counted, and which cannot be right?",
+        idea: "Compare `lastIncludedTerm` with the term of your entry at `lastIncludedIndex`, as you do with `prevLogTerm`.",
+        solution: ("2d/python/snapshots.py", "def on_InstallSnapshot"),
+    },
+};
+
+pub(super) const SNAPSHOT_AS_HEARTBEAT: Rule = Rule {
+    why: "a server that gets InstallSnapshot from the leader of its term is a follower, and restarts its election timeout",
+    hint: Hint {
+        question: "While the leader sends you snapshots, it sends no AppendEntries. How do you know that it is alive?",
+        idea: "Begin the handling of InstallSnapshot with the same steps as that of AppendEntries.",
+        solution: ("2d/python/snapshots.py", "def on_InstallSnapshot"),
     },
 };
 

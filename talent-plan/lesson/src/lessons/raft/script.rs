@@ -128,11 +128,14 @@ impl<'a> Script<'a> {
         self.expect_state(Role::Candidate, term + 1, &rules::ELECTION)
     }
 
-    /// Makes the server the leader of a cluster of three.
+    /// Makes the server the leader, with as few votes as possible.
     pub(super) fn elect(&mut self) -> Outcome<()> {
         self.time_out()?;
         let term = self.answer.term;
-        self.receive(2, &vote(term, true))?;
+        let servers = self.start["servers"].as_array().map_or(0, Vec::len) as u64;
+        for voter in 2..=servers / 2 + 1 {
+            self.receive(voter, &vote(term, true))?;
+        }
         self.expect_state(Role::Leader, term, &rules::MAJORITY)
     }
 

@@ -270,22 +270,29 @@ const DURABLE_READS: Rule = Rule {
 };
 
 pub(super) fn durable_reads(trial: &Trial) -> Outcome {
+    const MOST_READS: usize = 100;
     let (mut session, clients) = start_traced(trial, &DURABLE_READS, 3)?;
     let (other, writer, reader) = (clients[0], clients[1], clients[2]);
+    let mut replies = 0;
     for round in 1..=3 {
         let (key, value) = (format!("key{round}"), format!("value{round}"));
         // The first write keeps the disk busy, so the second write and the read wait together.
         session.send(other, &["SET", "other", &round.to_string()]);
         session.pause(PAUSE);
         session.send(writer, &["SET", &key, &value]);
-        for _ in 0..6 {
+        // Read during the whole sync of the second write, however long it takes.
+        for _ in 0..MOST_READS {
             session.pause(PAUSE);
             session.send(reader, &["GET", &key]);
-            session.expect_one_of(reader, &[NULL, &bulk(&value)])?;
+            replies += 1;
+            if session.expect_one_of(reader, &[NULL, &bulk(&value)])? != NULL {
+                break;
+            }
         }
         session.expect_in_any_order(&[other, writer], &[OK; 2])?;
         session.call(reader, &["GET", &key], &bulk(&value))?;
-        let trace = read_trace(&mut session, other, 9 * round)?;
+        replies += 3;
+        let trace = read_trace(&mut session, other, replies)?;
         // If the server reads or writes in small pieces, the value is not visible in one call.
         let exchanges = trace.exchanges();
         let set = exchanges

@@ -167,14 +167,16 @@ impl<'a> Session<'a> {
         Ok(())
     }
 
-    /// Checks that the next reply to `client` is one of `replies`.
-    pub(super) fn expect_one_of(&mut self, client: Client, replies: &[&str]) -> Outcome<()> {
+    /// Checks that the next reply to `client` is one of `replies`, and returns this one.
+    pub(super) fn expect_one_of<'r>(
+        &mut self,
+        client: Client,
+        replies: &[&'r str],
+    ) -> Outcome<&'r str> {
         self.script.push(format!("receive({client})"));
         let got = self.receive(client);
-        if replies.iter().any(|reply| matches(reply, &got)) {
-            return Ok(());
-        }
-        Err(self.wrong_reply(client, replies, &got))
+        let found = replies.iter().copied().find(|reply| matches(reply, &got));
+        found.ok_or_else(|| self.wrong_reply(client, replies, &got))
     }
 
     /// Waits until the server has handled the bytes that were sent.
