@@ -198,6 +198,9 @@ impl Process {
             let name = command.get_program().to_string_lossy();
             let advice = match &*name {
                 "strace" => "install it, for example with `sudo apt install strace`",
+                _ if error.kind() == io::ErrorKind::PermissionDenied => {
+                    "make it executable with `chmod +x`"
+                }
                 _ => "install it, or correct `build` and `program` in lesson.toml",
             };
             io::Error::new(

@@ -152,6 +152,9 @@ impl Repository {
         let text = fs::read_to_string(&path).map_err(|error| failed(&error))?;
         let mut repository: Self = toml::from_str(&text).map_err(|error| failed(&error))?;
         repository.directory = directory.canonicalize()?;
+        if repository.directory.to_str().is_none() {
+            return Err(failed(&"the path is not UTF-8; rename the directory").into());
+        }
         Ok(repository)
     }
 
@@ -211,7 +214,12 @@ impl Repository {
             .collect();
         for (key, value) in [("lesson", lesson), ("stage", stage)] {
             // Take the last line with this key: an earlier one may be a part of the build command.
-            let has_key = |line: &&mut String| line.split('=').next().map(str::trim) == Some(key);
+            let has_key = |line: &&mut String| {
+                line.split('=')
+                    .next()
+                    .map(|name| name.trim().trim_matches(['"', '\'']))
+                    == Some(key)
+            };
             if let Some(line) = lines.iter_mut().rfind(has_key) {
                 *line = format!(
                     "{key} = \"{value}\"

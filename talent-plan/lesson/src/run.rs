@@ -25,12 +25,21 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
         directory: directory.clone(),
     };
     let created = fs::create_dir_all(&directory).map_err(Stop::from);
-    let outcome = created.and_then(|()| (stage.run)(&trial));
+    let mut outcome = created.and_then(|()| (stage.run)(&trial));
+    if let Err(Stop::Failed(failure)) = &mut outcome {
+        failure.timeline.iter_mut().for_each(shorten_lines);
+        shorten_lines(&mut failure.got);
+    }
     trial.program.kill_all();
     if !matches!(outcome, Err(Stop::Failed(_))) {
         clear(&directory);
     }
     Report { outcome, directory }
+}
+
+/// Cuts off each line of `text` after 1000 characters. It may contain the output of the learner's program.
+fn shorten_lines(text: &mut String) {
+    *text = Vec::from_iter(text.lines().map(|line| format!("{line:.1000}"))).join("\n");
 }
 
 /// Removes a directory, if it exists. If the learner's shell is in it, removes only its contents.

@@ -66,7 +66,7 @@ fn main() -> ExitCode {
         Some(Command::Repair(arguments)) => repair::run(&arguments),
     };
     result.unwrap_or_else(|error| {
-        eprintln!("error: {error}");
+        command_line::print_to_stderr(format_args!("error: {error}"));
         ExitCode::from(2)
     })
 }

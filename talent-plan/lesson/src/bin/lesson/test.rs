@@ -1,5 +1,6 @@
 //! `lesson` without a command: runs stages.
 
+use std::collections::BTreeMap;
 use std::io::{self, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -55,16 +56,47 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         return test(build()?);
     }
     let directory = Repository::current()?.directory;
+    let mut changes = Changes::default();
     loop {
-        // The files that the build writes must not start the next run.
-        let (built, before) = (build(), sources(&directory));
-        if let Err(error) = built.and_then(test) {
-            eprintln!("error: {error}");
+        let before = sources(&directory);
+        if let Err(error) = build().and_then(test) {
+            writeln!(io::stderr(), "error: {error}")?;
         }
-        eprintln!("\nWaiting for a change. Press Ctrl-C to stop.\n");
-        while sources(&directory) == before {
+        let after = sources(&directory);
+        if changes.need_another_run(&before, &after) {
+            continue;
+        }
+        writeln!(
+            io::stderr(),
+            "
+Waiting for a change. Press Ctrl-C to stop.
+"
+        )?;
+        while sources(&directory) == after {
             std::thread::sleep(Duration::from_millis(200));
         }
+    }
+}
+
+/// Files with the times of their last changes.
+type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
+
+/// The files that have changed during the last run, each with the number of runs in a row during which it has changed.
+#[derive(Default)]
+struct Changes(BTreeMap<PathBuf, u32>);
+
+impl Changes {
+    /// Returns true if the learner has probably saved a file during a run. A file that changes during three runs in a row is an output.
+    fn need_another_run(&mut self, before: &Sources, after: &Sources) -> bool {
+        let changed = before.iter().filter(|&(path, time)| {
+            // This tool writes lesson.toml.
+            after.get(path) != Some(time) && !path.ends_with("lesson.toml")
+        });
+        let runs = |path| self.0.get(path).map_or(1, |runs| runs + 1);
+        self.0 = changed
+            .map(|(path, _)| (path.clone(), runs(path)))
+            .collect();
+        self.0.values().any(|&runs| runs < 3)
     }
 }
 
@@ -175,22 +207,41 @@ fn exit_code(first: Option<&NotPassed>) -> ExitCode {
     })
 }
 
-/// Returns the source files below `directory`, with the times of their last changes.
-fn sources(directory: &Path) -> Vec<(PathBuf, Option<SystemTime>)> {
-    // The learner does not edit these directories. This tool writes lesson.toml.
-    const GENERATED: &[&str] = &["target", "__pycache__", "node_modules", "lesson.toml"];
-    let mut found = Vec::new();
+/// Returns the source files below `directory`.
+fn sources(directory: &Path) -> Sources {
+    // The learner does not edit these directories.
+    const GENERATED: &[&str] = &["target", "__pycache__", "node_modules"];
+    let mut found = Sources::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
-        let name = entry.file_name().to_string_lossy().into_owned();
-        if name.starts_with('.') || GENERATED.contains(&name.as_str()) {
+        let (name, path) = (entry.file_name(), entry.path());
+        let name = name.to_string_lossy();
+        if name.starts_with('.') || GENERATED.contains(&&*name) {
             continue;
         }
-        match entry.metadata() {
-            Ok(metadata) if metadata.is_dir() => found.extend(sources(&entry.path())),
-            Ok(metadata) => found.push((entry.path(), metadata.modified().ok())),
-            Err(_) => {}
+        // Follow links to files, but not links to directories, which can form a cycle.
+        if entry.file_type().is_ok_and(|kind| kind.is_dir()) {
+            found.extend(sources(&path));
+        } else if let Ok(metadata) = path.metadata() {
+            found.insert(path, metadata.modified().ok());
         }
     }
-    found.sort();
     found
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn saved_file_starts_another_run_but_an_output_does_not() {
+        let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
+        let files = |log, code| Sources::from([("log".into(), at(log)), ("code".into(), at(code))]);
+        let states =
+            [(0, 0), (1, 0), (2, 0), (3, 0), (4, 1), (5, 1)].map(|(log, code)| files(log, code));
+        let mut changes = Changes::default();
+        let runs = states
+            .windows(2)
+            .map(|pair| changes.need_another_run(&pair[0], &pair[1]));
+        assert_eq!(Vec::from_iter(runs), [true, true, false, true, false]);
+    }
 }

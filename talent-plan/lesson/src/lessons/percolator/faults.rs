@@ -180,29 +180,34 @@ fn stage(
 
 pub(super) fn slow_writer(trial: &Trial) -> Outcome {
     let scenario = "The network delays the writer's messages for 60 ms.";
+    // The delay is shorter than the timeout of the starters, because repeated requests belong to the next stage.
     stage(trial, hints::WAIT, Action::Hold, scenario, |case| {
-        let has_returned = !case.cluster.is_busy(case.writer);
-        // The delay is shorter than the timeout of the starters, because repeated requests belong to the next stage.
-        let end = case.cluster.now() + 60;
-        case.cluster.begin(READER)?;
-        case.cluster
-            .begin_call(READER, json!({"event": "get", "key": case.keys[0]}))?;
-        case.cluster
-            .run_for(end.saturating_sub(case.cluster.now()))?;
-        case.cluster.repair();
-        let first = case.cluster.finish_call(READER)?["value"].clone();
-        let outcome =
-            case.must_commit("The writer is alive, and its locks live for at least 500 ms.")?;
-        if has_returned && first != "new" {
-            let why = "The commit returned `committed` before this transaction began.";
-            return Err(case
-                .cluster
-                .failure(READER, "\"new\"", &first.to_string(), why));
-        }
-        let seen = case.read_second(first)?;
-        case.read_again(&seen)?;
-        case.check_end(&outcome, &seen)
+        read_during_delay(case, 60)
     })
+}
+
+/// Reads the keys while the writer's messages are held for `delay_ms`. The writer must still commit.
+fn read_during_delay(case: &mut Case<'_, '_>, delay_ms: u64) -> Outcome<()> {
+    let has_returned = !case.cluster.is_busy(case.writer);
+    let end = case.cluster.now() + delay_ms;
+    case.cluster.begin(READER)?;
+    case.cluster
+        .begin_call(READER, json!({"event": "get", "key": case.keys[0]}))?;
+    case.cluster
+        .run_for(end.saturating_sub(case.cluster.now()))?;
+    case.cluster.repair();
+    let first = case.cluster.finish_call(READER)?["value"].clone();
+    let outcome =
+        case.must_commit("The writer is alive, and its locks live for at least 500 ms.")?;
+    if has_returned && first != "new" {
+        let why = "The commit returned `committed` before this transaction began.";
+        return Err(case
+            .cluster
+            .failure(READER, "\"new\"", &first.to_string(), why));
+    }
+    let seen = case.read_second(first)?;
+    case.read_again(&seen)?;
+    case.check_end(&outcome, &seen)
 }
 
 pub(super) fn lost_message(trial: &Trial) -> Outcome {
@@ -222,6 +227,11 @@ pub(super) fn lost_message(trial: &Trial) -> Outcome {
             "The client repeats the request, and the store accepts a repeated request.",
         )?;
         case.check_end(&outcome, &Value::Null)
+    })?;
+    cluster.hint = hints::WAIT;
+    let scenario = "The network delays the writer's messages for 300 ms.";
+    at_each_message(&mut cluster, Action::Hold, scenario, |case| {
+        read_during_delay(case, 300)
     })?;
     Ok(None)
 }

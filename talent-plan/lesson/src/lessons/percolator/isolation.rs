@@ -174,9 +174,19 @@ pub(super) fn conflicts(trial: &Trial) -> Outcome {
         )?;
         let why = "An aborted transaction changes no key, and removes its locks.";
         cluster.scenario = why.into();
+        // The client may remove its locks after the call has returned.
+        cluster.run_for(50)?;
+        let began = cluster.now();
         cluster.begin(ONE)?;
         cluster.reads(ONE, &[shared], "one", "")?;
         cluster.reads(ONE, &[other], "old", "")?;
+        if let waited @ 300.. = cluster.now() - began {
+            let (got, why) = (
+                format!("{waited} ms"),
+                "The reader has probably waited for such a lock.",
+            );
+            return Err(cluster.failure(ONE, "two reads within 300 ms", &got, why));
+        }
         cluster.set(ONE, &["bob", "sue"], "three")?;
         cluster.ends(ONE, "committed", NO_CONFLICT)?;
     }

@@ -148,7 +148,7 @@ fn start_traced<'a>(
     rule: &'static Rule,
     count: usize,
 ) -> Outcome<(Session<'a>, Vec<Client>)> {
-    let options = ["--seccomp-bpf", "-y", "-s", "64", "-o", "../trace"];
+    let options = ["--seccomp-bpf", "-y", "-s", "256", "-o", "../trace"];
     let options = [&options[..], &["-e", CALLS, "-e", SLOW_SYNCS]].concat();
     strace::check(&options)?;
     let quoted: Vec<_> = options.iter().map(|option| quote(option)).collect();
@@ -234,7 +234,7 @@ pub(super) fn shared_syncs(trial: &Trial) -> Outcome {
     const WRITES: usize = 32;
     let (mut session, clients) = start_traced(trial, &SHARED, WRITES)?;
     for &client in &clients {
-        session.send(client, &["SET", &format!("key{client}"), "1"]);
+        session.send(client, &["SET", &format!("key{client:02}"), "1"]);
         if client == clients[0] {
             session.pause(PAUSE);
         }

@@ -31,6 +31,24 @@ pub(super) struct Call {
     pub(super) end: usize,
 }
 
+impl Call {
+    /// Returns the numbers of the keys such as `key07` in the bytes of this call.
+    fn keys(&self) -> impl Iterator<Item = &str> {
+        let bytes = self.text.split_once('"').unwrap_or_default().1;
+        let numbers = bytes.split("key").skip(1);
+        // Keys have two digits, because a value may follow them without a separator.
+        let numbers = numbers.filter_map(|rest| rest.get(..2));
+        numbers.filter(|number| number.bytes().all(|byte| byte.is_ascii_digit()))
+    }
+
+    /// Returns true if this write certainly contains only the changes of other requests.
+    fn is_for_other_keys(&self, request: &Call) -> bool {
+        let is_shortened = self.text.contains("\"...") || self.text.contains("...]");
+        let lacks = |own| self.keys().all(|key| key != own);
+        !is_shortened && self.keys().next().is_some() && request.keys().any(lacks)
+    }
+}
+
 /// The calls of a server, in the order of their starts.
 #[derive(Default)]
 pub(super) struct Trace {
@@ -133,7 +151,9 @@ impl Trace {
     /// Returns what the server did wrong between a request and a reply, or `None` if it wrote to a file and then synced this file.
     pub(super) fn missing_step(&self, request: &Call, reply: &Call) -> Option<&'static str> {
         let (from, to) = (request.end, reply.start);
-        let writes = self.of(Kind::Write);
+        let writes = self
+            .of(Kind::Write)
+            .filter(|write| !write.is_for_other_keys(request));
         let mut problem = "a reply before a write to a file";
         for write in writes.filter(|write| write.start > from && write.end < to) {
             let covers = |sync: &&Call| {
