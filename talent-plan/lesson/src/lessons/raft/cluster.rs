@@ -16,8 +16,8 @@ use crate::{Failure, JsonLines, Outcome, Rule, Stop, Trial};
 
 /// The number of lines of the timeline that a failure shows.
 const SHOWN_LINES: usize = 14;
-/// More events in one simulated second mean that messages cause each other without an end.
-const EVENTS_PER_SECOND: u64 = 10_000;
+/// More events and sent messages in one simulated second mean that messages cause each other without an end.
+const EVENTS_PER_SECOND: u64 = 20_000;
 
 /// Identifies one answer of one process.
 #[derive(Clone, Copy, Default)]
@@ -375,20 +375,19 @@ impl<'a> Cluster<'a> {
             ));
         }
         let second = self.now / 1000;
-        self.load = (
-            second,
-            if self.load.0 == second {
-                self.load.1 + 1
-            } else {
-                1
-            },
-        );
+        let earlier = if self.load.0 == second {
+            self.load.1
+        } else {
+            0
+        };
+        self.load = (second, earlier + 1 + answer.send.len() as u64);
         if self.load.1 > EVENTS_PER_SECOND {
-            let expected = format!("at most {EVENTS_PER_SECOND} events in one second");
+            let expected =
+                format!("at most {EVENTS_PER_SECOND} events and sent messages in one second");
             return Err(self.failure(
                 &[source],
                 &expected,
-                "more events; see timeline.txt",
+                "more; see timeline.txt. Does each answer begin with an empty `send`?",
                 &rules::FEW_MESSAGES,
             ));
         }

@@ -62,7 +62,10 @@ impl Server {
                 Err(error) => error,
             };
             if self.status().is_some() || patience.is_over() {
-                return Err(format!("cannot connect to {address}: {error}"));
+                let limit = SLEEP_LIMIT.as_secs();
+                return Err(format!(
+                    "cannot connect to {address}: {error}. The server has ended, or has been idle for {limit} s"
+                ));
             }
             sleep(Duration::from_millis(2));
         }

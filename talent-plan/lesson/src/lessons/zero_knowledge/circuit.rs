@@ -208,7 +208,8 @@ impl Circuit {
 fn find_zk_prove() -> Outcome<PathBuf> {
     let this = std::env::current_exe()?;
     // Cargo puts tests into a subdirectory of the directory with the programs.
-    let beside = this.ancestors().skip(1).take(2);
+    let is_test = this.parent().is_some_and(|parent| parent.ends_with("deps"));
+    let beside = this.ancestors().nth(1 + usize::from(is_test)).into_iter();
     let built = course::root().into_iter().flat_map(|root| {
         ["target/release/zk-prove", "target/debug/zk-prove"].map(|path| root.join(path))
     });
