@@ -24,6 +24,8 @@ use crate::timestamps::TimestampStream;
 pub(crate) const ATTEMPT: Duration = Duration::from_secs(2);
 /// Time for which a new client waits for the other members after the first answer, to check that they belong to the same cluster.
 const OTHER_ANSWERS: Duration = Duration::from_secs(1);
+/// Time after which a request also updates the list of members. The client needs the new ones when the known ones have been removed.
+const MEMBERS_LIFETIME: Duration = Duration::from_secs(1);
 const FIRST_PAUSE: Duration = Duration::from_millis(2);
 const LAST_PAUSE: Duration = Duration::from_millis(128);
 const MAX_REPLY_BYTES: usize = 64 << 20;
@@ -42,6 +44,8 @@ struct State {
     channels: HashMap<String, Channel>,
     /// The addresses of the members of the placement driver, from its last reply.
     members: Vec<String>,
+    /// The time at which the client last asked the leader for them.
+    members_asked: Option<Instant>,
     /// The id of the cluster that answered first. It never changes, because another cluster may later answer at a known address.
     id: Option<u64>,
     /// The address of the placement driver's leader.
@@ -134,6 +138,10 @@ impl From<Status> for Failure {
 
 pub(crate) type Attempt<T> = std::result::Result<T, Failure>;
 
+fn address_of(member: &pd::Member) -> Option<String> {
+    Some(member.client_urls.first()?.split("://").last()?.to_owned())
+}
+
 impl Cluster {
     pub(crate) fn new(address: &Address) -> Self {
         Self {
@@ -196,9 +204,6 @@ impl Cluster {
         }
         let mut failure = Failure::Temporary("the placement driver has no leader".into());
         while let Some(Ok((address, answer))) = questions.join_next().await {
-            let address_of = |member: &pd::Member| {
-                Some(member.client_urls.first()?.split("://").last()?.to_owned())
-            };
             match answer.map(Response::into_inner) {
                 // A cluster that has answered before may have lost a node during the request.
                 Err(status) if is_other_protocol(&status) && self.state().members.is_empty() => {
@@ -230,6 +235,24 @@ impl Cluster {
         Err(failure)
     }
 
+    /// Asks the leader for the members, if the list is old. After a failure the list stays.
+    async fn update_members(&self, mut driver: PdClient<Channel>, id: u64) {
+        {
+            let (asked, now) = (&mut self.state().members_asked, Instant::now());
+            if now < *asked.get_or_insert(now) + MEMBERS_LIFETIME {
+                return;
+            }
+            *asked = Some(now);
+        }
+        let answer = driver.get_members(pd::GetMembersRequest::default()).await;
+        if let Ok(found) = answer.map(Response::into_inner)
+            && found.header.is_some_and(|header| header.cluster_id == id)
+            && !found.members.is_empty()
+        {
+            self.state().members = found.members.iter().filter_map(address_of).collect();
+        }
+    }
+
     /// Sends a request to the placement driver until it succeeds.
     pub(crate) async fn ask_driver<T, F: Future<Output = Attempt<T>>>(
         &self,
@@ -244,7 +267,9 @@ impl Cluster {
                     cluster_id,
                     sender_id: 0,
                 };
-                send(PdClient::new(self.channel(&address)?), Some(header)).await
+                let driver = PdClient::new(self.channel(&address)?);
+                self.update_members(driver.clone(), cluster_id).await;
+                send(driver, Some(header)).await
             };
             let failure = match within(until.min(Instant::now() + ATTEMPT), attempt).await {
                 Ok(answer) => return Ok(answer),

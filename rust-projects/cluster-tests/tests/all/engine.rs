@@ -6,12 +6,13 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use kvstore_raft::messages::order_request::Order;
 use storage::{
     Batch, Direction, Engine, EngineKind, Error, KeyRange, Op, Reader, Result, Snapshots,
     SyncPolicy,
 };
 use storage_tikv::{Address, Options, TikvEngine};
-use test_support::{DEADLINE, until};
+use test_support::{DEADLINE, Place, until};
 
 use crate::support::Cluster;
 use crate::{Subject, all, get, keys, pairs, put};
@@ -350,6 +351,31 @@ fn other_cluster_at_a_known_address_is_not_used() {
             .contains("another cluster")
     });
     assert_eq!(other.get(b"k").unwrap(), None);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn engine_learns_members_that_join_later() {
+    let mut cluster = Cluster::place(3);
+    cluster.place = Place::new(env!("CARGO_BIN_EXE_test-node"), 3, 1);
+    cluster.run(1);
+    let place = &cluster.place;
+    let first: Address = format!("tikv://{}/shop", place.peer_addr(1))
+        .parse()
+        .unwrap();
+    let engine = until("the engine connects", || TikvEngine::connect(&first).ok());
+    let _others = [2, 3].map(|id| place.join(id, 1, &place.token_file(1), &[]));
+    for id in [2, 3] {
+        let promote = async || cluster.operator().order(Order::Promote(id)).await.ok();
+        crate::support::until("the node gets a vote", promote).await;
+    }
+    // The engine asks for the members with its first request after one second.
+    let promoted = Instant::now();
+    wait_until("a request begins a second later", || {
+        let is_later = promoted.elapsed() > Duration::from_secs(1);
+        engine.put(b"k", b"v").is_ok() && is_later
+    });
+    cluster.kill(1);
+    wait_until("another node answers", || engine.get(b"k").is_ok());
 }
 
 #[test]

@@ -15,6 +15,10 @@ const FETCH_KEYS: usize = 256;
 const MAX_CACHED_BYTES: usize = 16 << 20;
 /// Number of requests to the cluster above which a task is long. Only long tasks have a time limit: the others must survive an election.
 const SHORT_REQUESTS: usize = 256;
+/// The same for a task that has used up its time in the queue.
+pub(super) const CHEAP_REQUESTS: usize = 16;
+/// Reading this many bytes counts as one request.
+const BYTES_PER_REQUEST: usize = 16 << 10;
 
 pub(super) struct TransactionReader<'a> {
     view: &'a View,
@@ -29,20 +33,39 @@ struct State<'a> {
     /// The heads that were read. Each change of a key writes its head, so locks on the heads also protect the other records.
     heads: BTreeSet<Bytes>,
     requests: Requests,
+    /// Size of all values that were fetched, including the forgotten ones.
+    fetched_bytes: usize,
 }
 
 /// The requests to the cluster that the current task has sent.
 #[derive(Default)]
 struct Requests {
     count: usize,
+    /// Number of requests above which the task is long.
+    max_short: usize,
     deadline: Option<Instant>,
 }
 
 impl Requests {
+    fn new(now: Instant, max_time: Duration) -> Self {
+        Self {
+            count: 0,
+            max_short: match max_time.is_zero() {
+                true => CHEAP_REQUESTS,
+                false => SHORT_REQUESTS,
+            },
+            deadline: Some(now + max_time),
+        }
+    }
+
+    fn is_long(&self) -> bool {
+        self.count > self.max_short
+    }
+
     /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
     fn add(&mut self, now: Instant) -> Result<()> {
         self.count += 1;
-        if self.count > SHORT_REQUESTS && self.deadline.is_some_and(|deadline| now >= deadline) {
+        if self.is_long() && self.deadline.is_some_and(|deadline| now >= deadline) {
             return Err(Error::TooSlow);
         }
         Ok(())
@@ -59,21 +82,24 @@ impl<'a> TransactionReader<'a> {
                 expected: Box::new(expected),
                 heads: BTreeSet::new(),
                 requests: Requests::default(),
+                fetched_bytes: 0,
             }),
         }
     }
 
     /// Starts a task. If it is long, its reads fail with [`Error::TooSlow`] after `max_time`.
     pub(super) fn start_task(&self, max_time: Duration) {
-        lock(&self.state).requests = Requests {
-            count: 0,
-            deadline: Some(Instant::now() + max_time),
-        };
+        lock(&self.state).requests = Requests::new(Instant::now(), max_time);
     }
 
     /// Returns true if the current task has sent many requests.
     pub(super) fn is_long_task(&self) -> bool {
-        lock(&self.state).requests.count > SHORT_REQUESTS
+        lock(&self.state).requests.is_long()
+    }
+
+    /// Returns true if the tasks have read more than the reader can keep.
+    pub(super) fn is_full(&self) -> bool {
+        lock(&self.state).fetched_bytes > MAX_CACHED_BYTES
     }
 
     /// Counts a request for each `FETCH_KEYS` items of a scan.
@@ -117,12 +143,15 @@ impl Reader for TransactionReader<'_> {
                 .view
                 .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
             for (key, value) in keys.into_iter().zip(values) {
-                state.cached_bytes +=
+                let bytes =
                     key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
+                state.cached_bytes += bytes;
+                state.fetched_bytes += bytes;
                 state.cache.insert(key, value);
             }
         }
         let value = state.cache[&key].clone();
+        state.requests.count += value.as_ref().map_or(0, Bytes::len) / BYTES_PER_REQUEST;
         // With more heads, a transaction cannot write anyway.
         if Database::of_value_key(&key).is_some() && state.heads.len() <= MAX_BATCH_KEYS {
             state.heads.insert(key);
@@ -172,12 +201,17 @@ mod tests {
     fn only_a_long_task_fails_at_its_deadline() {
         let early = Instant::now();
         let late = early + Duration::from_secs(5);
-        let mut requests = Requests {
-            count: 0,
-            deadline: Some(late),
-        };
+        let mut requests = Requests::new(early, late - early);
         assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
         assert!(requests.add(early).is_ok());
         assert!(matches!(requests.add(late), Err(Error::TooSlow)));
+    }
+
+    #[test]
+    fn task_without_time_gets_only_a_few_requests() {
+        let now = Instant::now();
+        let mut requests = Requests::new(now, Duration::ZERO);
+        assert!((0..CHEAP_REQUESTS).all(|_| requests.add(now).is_ok()));
+        assert!(matches!(requests.add(now), Err(Error::TooSlow)));
     }
 }

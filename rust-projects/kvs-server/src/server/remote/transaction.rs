@@ -16,7 +16,7 @@ use storage::{Batch, Error, Reader};
 use storage_tikv::{Changes, Timestamp, View};
 use wire::Reply;
 
-use super::reader::TransactionReader;
+use super::reader::{CHEAP_REQUESTS, TransactionReader};
 use super::{GC_AGE, Server};
 
 /// Number of keys, and size of the changes, locks and replies in bytes, at which a transaction takes no further task.
@@ -61,6 +61,11 @@ impl Task {
     fn can_be_slow(&self) -> bool {
         self.commands()
             .any(|command| commands::can_be_slow(&command))
+    }
+
+    /// Returns true if the task has waited too long, and would delay the following tasks further.
+    fn is_refused(&self, waited: Duration) -> bool {
+        waited > MAX_WAIT && (self.can_be_slow() || self.heads().nth(CHEAP_REQUESTS).is_some())
     }
 
     /// Returns the engine keys of the heads that the task will probably read.
@@ -141,7 +146,10 @@ pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<D
     let mut count = tasks.len();
     let result = server.engine.transact(|view| {
         server.attempts.add(1);
-        let reader = TransactionReader::new(view, tasks.iter().flat_map(|(task, _)| task.heads()));
+        let accepted = tasks
+            .iter()
+            .filter(|(task, waited)| !task.is_refused(*waited));
+        let reader = TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()));
         let mut transaction = Transaction {
             server,
             view,
@@ -224,12 +232,13 @@ impl Transaction<'_, '_> {
     fn is_full(&self) -> bool {
         self.bytes >= FULL_BYTES
             || self.slow_time >= FULL_TIME
+            || self.reader.is_full()
             || self.changes.writes.len() + self.changes.locks.len() >= FULL_KEYS
     }
 
     /// Executes a task, and adds its changes. After an error, the transaction is unchanged.
     fn add(&mut self, task: &Task, waited: Duration) -> commands::Result<Reply> {
-        if waited > MAX_WAIT && task.can_be_slow() {
+        if task.is_refused(waited) {
             return Ok(commands::overload_refusal());
         }
         self.reader.start_task(MAX_WAIT.saturating_sub(waited));
@@ -381,5 +390,22 @@ impl Transaction<'_, '_> {
         Ok(expiry.is_some_and(|at| watched_at.has_passed(at))
             && head_at(before)? == head
             && self.view.change_after(&[key], changed)?.is_none())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn late_task_is_refused_only_if_it_has_many_keys() {
+        let exists = |keys| {
+            let keys = std::iter::repeat_n("key".into(), keys);
+            let args = ["EXISTS".into()].into_iter().chain(keys);
+            Task::single(Database::default(), args.collect())
+        };
+        assert!(!exists(900).is_refused(MAX_WAIT));
+        assert!(exists(900).is_refused(2 * MAX_WAIT));
+        assert!(!exists(2).is_refused(2 * MAX_WAIT));
     }
 }
