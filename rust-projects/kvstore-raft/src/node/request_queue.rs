@@ -394,13 +394,12 @@ impl Drop for RequestReceiver {
     fn drop(&mut self) {
         let mut queues = self.0.queues();
         queues.is_closed = true;
-        // Dropping the requests tells their senders that no response will come.
-        let dropped = (
-            std::mem::take(&mut queues.clients),
-            std::mem::take(&mut queues.others),
-        );
+        let mut dropped = std::mem::take(&mut queues.clients);
+        dropped.append(&mut queues.others);
         drop(queues);
-        drop(dropped);
+        dropped
+            .into_iter()
+            .for_each(|(request, _)| request.refuse());
     }
 }
 
@@ -537,6 +536,8 @@ impl NodeHandle {
         );
         let mut queues = self.waiting.queues();
         if queues.is_closed {
+            drop(queues);
+            input.refuse();
             return false;
         }
         match is_clients {
@@ -624,7 +625,7 @@ impl NodeHandle {
     }
 
     /// Sends a request and returns its answer. The request holds `place`, its part of the quota, until it is answered. Returns
-    /// [`Answer::Unknown`] if the node stops first.
+    /// [`Answer::Unknown`] if the node takes the request, and stops before it answers.
     async fn answer(
         &self,
         place: Option<Permit>,
