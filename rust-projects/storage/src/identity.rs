@@ -225,10 +225,12 @@ impl Identity {
         let Some(mut identity) = Self::read(files, dir)? else {
             return Ok(());
         };
-        identity.format = identity.format.max(UPGRADED_FORMAT);
-        // At most one byte changes, so this is atomic. It also works on a full disk.
         let file = files.open(&Self::path(dir))?;
-        file.write_all_at(identity.line().as_bytes(), 0)?;
+        if identity.format < UPGRADED_FORMAT {
+            identity.format = UPGRADED_FORMAT;
+            // At most one byte changes, so this is atomic. It also works on a full disk.
+            file.write_all_at(identity.line().as_bytes(), 0)?;
+        }
         file.sync_data()
     }
 

@@ -72,6 +72,9 @@ impl RealFs {
                 }
             }
         }
+        // This fails on file systems that never copy on write.
+        #[cfg(target_os = "linux")]
+        let _ = disable_copy_on_write(dir);
         Ok(())
     }
 
@@ -152,6 +155,26 @@ impl File for RealFile {
     fn drop_cache(&self) {
         // Ignore errors: dropping the cache is only advice to the operating system.
         let _ = rustix::fs::fadvise(&self.file, 0, None, rustix::fs::Advice::DontNeed);
+    }
+}
+
+/// Tells btrfs to overwrite new files in `dir` in place, as `chattr +C` does. Otherwise a write into reserved space can
+/// fail on a full disk.
+#[cfg(target_os = "linux")]
+fn disable_copy_on_write(dir: &Path) -> io::Result<()> {
+    use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
+    let dir = fs::File::open(dir)?;
+    Ok(ioctl_setflags(&dir, ioctl_getflags(&dir)? | IFlags::NOCOW)?)
+}
+
+/// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon needs a new file.
+fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
+    /// Number of inodes that are left for compaction.
+    const MIN_INODES: u64 = 4;
+    // File systems without a limit on inodes report a total of 0.
+    match disk.f_files > 0 && disk.f_favail < MIN_INODES {
+        true => 0,
+        false => disk.f_bavail.saturating_mul(disk.f_frsize),
     }
 }
 
@@ -350,7 +373,7 @@ impl FileSystem for RealFs {
         match rustix::fs::statvfs(dir) {
             Ok(disk) if disk.f_blocks > 0 => DiskSpace {
                 total: disk.f_blocks.saturating_mul(disk.f_frsize),
-                available: disk.f_bavail.saturating_mul(disk.f_frsize),
+                available: available_bytes(&disk),
             },
             _ => DiskSpace {
                 total: u64::MAX,
@@ -363,6 +386,16 @@ impl FileSystem for RealFs {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn disk_without_free_inodes_is_full() {
+        let mut disk = rustix::fs::statvfs(".").unwrap();
+        (disk.f_bavail, disk.f_frsize, disk.f_favail) = (2, 512, 0);
+        for (inodes, bytes) in [(100, 0), (0, 1024)] {
+            disk.f_files = inodes;
+            assert_eq!(available_bytes(&disk), bytes);
+        }
+    }
 
     #[test]
     fn creating_an_existing_file_empties_it_in_place() {
