@@ -37,7 +37,7 @@ pub struct Repository {
     pub lesson: String,
     /// The name of the first stage that has not passed yet, or [`DONE`].
     pub stage: String,
-    /// The directory, while this process has locked it.
+    /// The lock file, while this process holds the lock.
     #[serde(skip)]
     _lock: Option<File>,
 }
@@ -160,7 +160,10 @@ impl Repository {
 
     /// Waits until no other `lesson` works in the repository, and keeps others out until the result is dropped.
     pub fn lock(self) -> Result<Self, Error> {
-        let lock = File::open(&self.directory)?;
+        // Do not lock the directory itself: the learner's store may do that.
+        fs::create_dir_all(self.failures())?;
+        let path = self.failures().join("lock");
+        let lock = File::create_new(&path).or_else(|_| File::open(&path))?;
         if let Err(fs::TryLockError::WouldBlock) = lock.try_lock() {
             eprintln!("Waiting for another `lesson` in this repository.");
             lock.lock()?;

@@ -76,8 +76,10 @@ fn progress_does_not_change_the_build_command() {
 }
 
 #[test]
-fn second_run_waits_for_the_first() {
+fn second_run_waits_for_the_first_but_not_for_a_store() {
     let directory = repository("", "");
+    let store = fs::File::open(directory.path()).unwrap();
+    store.lock().unwrap();
     let first = Repository::open(directory.path()).unwrap().lock().unwrap();
     let mut command = lesson(directory.path());
     let piped = command.stdout(Stdio::null()).stderr(Stdio::piped());

@@ -78,6 +78,9 @@ Waiting for a change. Press Ctrl-C to stop.
     }
 }
 
+/// Extensions of source code. JavaScript is missing, because compilers write it.
+const CODE: &[&str] = &["c", "circom", "cpp", "go", "java", "nr", "py", "rs", "ts"];
+
 /// Files with the times of their last changes.
 type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
 
@@ -86,7 +89,7 @@ type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
 struct Changes(BTreeMap<PathBuf, u32>);
 
 impl Changes {
-    /// Returns true if the learner has probably saved a file during a run. A file that changes during three runs in a row is an output.
+    /// Returns true if the learner has probably saved a file during a run. A file that changes during three runs in a row is an output, unless it is source code.
     fn need_another_run(&mut self, before: &Sources, after: &Sources) -> bool {
         let changed = before.iter().filter(|&(path, time)| {
             // This tool writes lesson.toml.
@@ -96,7 +99,11 @@ impl Changes {
         self.0 = changed
             .map(|(path, _)| (path.clone(), runs(path)))
             .collect();
-        self.0.values().any(|&runs| runs < 3)
+        let is_code = |path: &Path| {
+            path.extension()
+                .is_some_and(|it| CODE.iter().any(|code| it == *code))
+        };
+        self.0.iter().any(|(path, &runs)| runs < 3 || is_code(path))
     }
 }
 

@@ -68,7 +68,7 @@ const STANDARD: Hint = Hint {
 };
 
 fn merge(trial: &Trial) -> Outcome {
-    let cases: [(&[i64], &[i64]); 7] = [
+    let cases: [(&[i64], &[i64]); 9] = [
         (&[1, 3], &[2, 4]),
         (&[7, 8, 9], &[1]),
         (&[1, 2, 2], &[2, 3]),
@@ -76,6 +76,8 @@ fn merge(trial: &Trial) -> Outcome {
         (&[5], &[]),
         (&[], &[]),
         (&[i64::MIN, 0, i64::MAX], &[1, i64::MAX]),
+        (&[1], &[i64::MAX, i64::MAX]),
+        (&[i64::MAX, i64::MAX], &[1]),
     ];
     for (left, right) in cases {
         write(trial, "left", left)?;

@@ -46,6 +46,28 @@ impl Examples {
 }
 
 impl User {
+    /// Returns each value of the valid changes alone. It makes the input invalid.
+    pub(super) fn incomplete_changes(&self) -> impl Iterator<Item = Input> {
+        let values = self.valid_changes.iter().flat_map(Input::clone);
+        values.map(|value| Input::from_iter([value]))
+    }
+
+    /// Returns changes that make the input invalid. The value `null` means that the attacker may choose it.
+    pub(super) fn invalid_changes(&self) -> Vec<Input> {
+        let mut all = self.position_attacks.clone();
+        all.extend(self.incomplete_changes());
+        let bits = self.input.get("bits").and_then(Value::as_array);
+        for level in 0..bits.map_or(0, Vec::len) {
+            let mut bits = self.input["bits"].clone();
+            bits[level] = "2".into();
+            all.push(Input::from_iter([
+                ("bits".into(), bits),
+                ("root".into(), Value::Null),
+            ]));
+        }
+        all
+    }
+
     /// Returns the user's input with the values of `changes`.
     pub(super) fn with(&self, changes: &Input) -> Input {
         let mut input = self.input.clone();

@@ -1,6 +1,6 @@
-//! Forges a witness of a circom circuit from two valid witnesses.
+//! Forges a witness of a circom circuit: [`solve`] computes it from the constraints alone, and [`mix`] from two valid witnesses.
 //!
-//! Consider the wires whose values differ in the two witnesses, and call two of them connected if they occur in the same constraint.
+//! To mix them, consider the wires whose values differ in the two witnesses, and call two of them connected if they occur in the same constraint.
 //! Take a connected group of these wires from the second witness, and all other wires from the first. Each constraint then sees the
 //! values of only one witness, so it is still satisfied. If the group contains a hash but not its input, the result proves a false statement.
 //!
@@ -8,10 +8,17 @@
 
 use std::ops::Range;
 
+use super::field::Element;
+
 /// Size of a field element in bytes.
 const NUMBER: usize = 32;
 /// The section with the constraints of a `.r1cs` file, and the section with the values of a `.wtns` file.
 const CONTENT: usize = 2;
+
+/// A wire and its coefficient.
+type Term = (usize, Element);
+/// The sums A, B and C of the constraint A B = C.
+type Constraint = [Vec<Term>; 3];
 
 /// A forged `.wtns` file.
 pub(super) struct Forgery {
@@ -31,19 +38,14 @@ pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Opti
     let pairs = first.get(place.clone())?.chunks(NUMBER).zip(values.clone());
     let differs: Vec<bool> = pairs.map(|(a, b)| a != b).collect();
 
-    let constraints = wires_of_constraints(r1cs)?;
-    let mut uses = vec![Vec::new(); differs.len()];
-    for constraint in &constraints {
-        for &wire in constraint {
-            uses.get_mut(wire)?.push(constraint);
-        }
-    }
+    let constraints = constraints(r1cs)?;
+    let uses = uses(&constraints, differs.len())?;
     let mut taken = vec![false; differs.len()];
     let mut pending = vec![wire];
     while let Some(wire) = pending.pop() {
         if *differs.get(wire)? && !taken[wire] {
             taken[wire] = true;
-            pending.extend(uses[wire].iter().copied().flatten());
+            pending.extend(uses[wire].iter().copied().flat_map(wires));
         }
     }
 
@@ -60,22 +62,92 @@ pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Opti
     })
 }
 
-/// Returns the wires that occur in each constraint.
-fn wires_of_constraints(r1cs: &[u8]) -> Option<Vec<Vec<usize>>> {
+/// Returns a witness that has the values `inputs` on their wires, and satisfies all constraints. `valid` is any witness of the circuit.
+///
+/// Repeatedly solves a constraint that has only one unknown wire. Returns `None` if this does not lead to a witness.
+pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> Option<Vec<u8>> {
+    let (place, constraints) = (section(valid)?, constraints(r1cs)?);
+    let mut values = vec![None; valid.get(place.clone())?.len() / NUMBER];
+    let uses = uses(&constraints, values.len())?;
+    for &(wire, value) in inputs.iter().chain(&[(0, Element::small(1))]) {
+        *values.get_mut(wire)? = Some(value);
+    }
+    let mut pending = Vec::from_iter(&constraints);
+    while let Some(constraint) = pending.pop() {
+        if let Some((wire, value)) = solve_constraint(constraint, &values) {
+            values[wire] = Some(value);
+            pending.extend(&uses[wire]);
+        }
+    }
+    let holds = |constraint: &Constraint| {
+        let [a, b, c] = constraint.each_ref().map(|sum| evaluate(sum, &values).0);
+        a * b == c
+    };
+    let bytes = values
+        .iter()
+        .flat_map(|value| value.unwrap_or_default().to_bytes());
+    let mut file = valid.to_vec();
+    file.splice(place, bytes);
+    constraints.iter().all(holds).then_some(file)
+}
+
+/// Returns the only unknown wire of a constraint with its value, if the constraint determines it.
+fn solve_constraint(
+    constraint: &Constraint,
+    values: &[Option<Element>],
+) -> Option<(usize, Element)> {
+    let mut unknown = wires(constraint).filter(|&wire| values[wire].is_none());
+    let wire = unknown
+        .next()
+        .filter(|&first| unknown.all(|other| other == first))?;
+    // The constraint is (a + ax x) (b + bx x) = c + cx x.
+    let [(a, ax), (b, bx), (c, cx)] = constraint.each_ref().map(|sum| evaluate(sum, values));
+    let factor = ax * b + a * bx + -cx;
+    let is_determined = ax * bx == Element::ZERO && factor != Element::ZERO;
+    is_determined.then(|| (wire, (c + -(a * b)) * factor.inverse()))
+}
+
+/// Returns the sum of the known terms, and the sum of the coefficients of the unknown ones.
+fn evaluate(sum: &[Term], values: &[Option<Element>]) -> (Element, Element) {
+    sum.iter().fold(
+        Default::default(),
+        |(known, unknown), &(wire, coefficient)| match values[wire] {
+            Some(value) => (known + coefficient * value, unknown),
+            None => (known, unknown + coefficient),
+        },
+    )
+}
+
+fn wires(constraint: &Constraint) -> impl Iterator<Item = usize> {
+    constraint.iter().flatten().map(|(wire, _)| *wire)
+}
+
+/// Returns the constraints in which each of `count` wires occurs; `None` if a constraint has another wire.
+fn uses(constraints: &[Constraint], count: usize) -> Option<Vec<Vec<&Constraint>>> {
+    let mut uses = vec![Vec::new(); count];
+    for constraint in constraints {
+        for wire in wires(constraint) {
+            uses.get_mut(wire)?.push(constraint);
+        }
+    }
+    Some(uses)
+}
+
+fn constraints(r1cs: &[u8]) -> Option<Vec<Constraint>> {
     let Range { start: mut at, end } = section(r1cs)?;
     let mut constraints = Vec::new();
     while at < end {
-        let mut wires = Vec::new();
-        // A constraint consists of three sums. Each term is a wire and its coefficient.
-        for _ in 0..3 {
+        let mut constraint = Constraint::default();
+        for sum in &mut constraint {
             let terms = integer::<4>(r1cs, at)?;
             at += 4;
             for _ in 0..terms {
-                wires.push(integer::<4>(r1cs, at)?);
+                let coefficient = Element::from_bytes(r1cs.get(at + 4..at + 4 + NUMBER)?)?;
+                sum.push((integer::<4>(r1cs, at)?, coefficient));
                 at += 4 + NUMBER;
             }
         }
-        constraints.push(wires);
+        constraints.push(constraint);
     }
     Some(constraints)
 }

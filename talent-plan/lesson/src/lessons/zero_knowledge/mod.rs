@@ -2,6 +2,7 @@
 
 mod circuit;
 mod examples;
+mod field;
 mod forge;
 mod stages;
 

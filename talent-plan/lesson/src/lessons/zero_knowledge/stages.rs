@@ -3,8 +3,11 @@
 use std::collections::BTreeSet;
 use std::fs;
 
-use super::circuit::{Circuit, INPUT};
+use serde_json::Value;
+
+use super::circuit::{Circuit, INPUT, Signal};
 use super::examples::{Examples, Input, User};
+use super::field::Element;
 use super::forge;
 use crate::{Failure, Hint, Outcome, Status, Stop, Trial};
 
@@ -96,6 +99,13 @@ pub(super) fn positions(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
 pub(super) fn bound(trial: &Trial, lesson: &str, rule: &Rule) -> Outcome {
     let (circuit, examples) = Circuit::open(trial, lesson)?;
     accepts_users(&circuit, &examples, rule)?;
+    // A constraint that is multiplied by this input always holds if the input is 0.
+    let user = &examples.users[0];
+    for mut changes in user.incomplete_changes() {
+        changes.insert(rule.input.to_owned(), "0".into());
+        refuses(&circuit, user, &changes, rule)?;
+    }
+    accepts(&circuit, &user.input, rule.formula, rule.hint)?;
     if circuit.wasm.is_none() {
         let remark = "`zk-prove noir` binds all public inputs";
         return Ok(Some(remark.to_owned()));
@@ -132,7 +142,7 @@ pub(super) fn audit(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
     let arguments = circuit.audit_arguments();
     let output = circuit.run(&arguments)?;
     if output.status == Status::Code(0) {
-        return Ok(None);
+        return refuses_solved_witnesses(trial, &circuit, &examples, hint);
     }
     let report = circuit.json(&arguments)?;
     if report["verdict"] == "undecided" && report["findings"][0].is_null() {
@@ -146,7 +156,9 @@ pub(super) fn audit(trial: &Trial, lesson: &str, hint: Hint) -> Outcome {
         commands: vec![circuit.command(&arguments)],
         expected: "an audit without findings".to_owned(),
         got: output.stdout.trim().replace("\n\n", "\n"),
-        why: ONLY_CONSTRAINTS.to_owned(),
+        why: format!(
+            "{ONLY_CONSTRAINTS}\nIf you are sure that a finding is wrong, write the constraint in the usual form, such as `bit * (bit - 1) === 0`."
+        ),
         hint,
     }))
 }
@@ -200,6 +212,55 @@ fn refuses_forgery(
         why: format!("{ONLY_CONSTRAINTS} `<--` and `assert` do not create one."),
         hint,
     }))
+}
+
+/// Checks that the constraints refuse invalid inputs by themselves, without the assertions of the witness program. The last run must have
+/// accepted its input.
+fn refuses_solved_witnesses(
+    trial: &Trial,
+    circuit: &Circuit,
+    examples: &Examples,
+    hint: Hint,
+) -> Outcome {
+    if circuit.wasm.is_none() {
+        return Ok(None);
+    }
+    let (r1cs, valid) = (fs::read(&circuit.file)?, circuit.witness()?);
+    let user = &examples.users[0];
+    for changes in user.invalid_changes() {
+        let input = Value::from(user.with(&changes));
+        let inputs = circuit.signals.iter().filter_map(|signal| {
+            let pointer = format!("/{}", signal.name.replace('[', "/").replace(']', ""));
+            Some((
+                signal.wire?,
+                Element::from_decimal(input.pointer(&pointer)?.as_str()?)?,
+            ))
+        });
+        let inputs: Vec<_> = inputs.collect();
+        // If the compiler has removed a changed input, the witness would not prove Eve's statement.
+        let is_removed = |signal: &Signal| {
+            signal.wire.is_none()
+                && changes.contains_key(signal.name.split('[').next().unwrap_or_default())
+        };
+        let forgery = forge::solve(&r1cs, &valid, &inputs);
+        let Some(forgery) = forgery.filter(|_| !circuit.signals.iter().any(is_removed)) else {
+            continue;
+        };
+        fs::write(trial.directory.join(FORGED), forgery)?;
+        return Err(Stop::from(Failure {
+            timeline: vec![format!(
+                "Eve computes {FORGED} from the constraints alone. Compared with {}'s input, she changes {}.",
+                user.name,
+                list(changes.keys())
+            )],
+            commands: circuit.proof_commands(Some(FORGED)),
+            expected: format!("a constraint that refuses {}", Value::from(changes)),
+            got: "the forged witness satisfies all constraints, so its proof is valid".to_owned(),
+            why: format!("{ONLY_CONSTRAINTS} `<--` and `assert` do not create one."),
+            hint,
+        }));
+    }
+    Ok(None)
 }
 
 fn accepts_users(circuit: &Circuit, examples: &Examples, rule: &Rule) -> Outcome<()> {
