@@ -34,9 +34,8 @@ use crate::node::cluster_state::{ClusterState, Shared};
 use crate::node::peers::Service;
 use crate::node::request_queue::NodeHandle;
 use crate::node::signer::{Signer, serve_committee};
-use crate::node::supervisor::{Supervisor, report_damage};
+use crate::node::supervisor::Supervisor;
 use crate::node::thread::NodeError;
-use crate::node::watchdog::watch_thread;
 use crate::services::admin::AdminService;
 use crate::services::{http, redis, tikv};
 
@@ -223,7 +222,6 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
     shared.settle(&identity, &token);
     let opened = open_states(inbox.timed_files(), &config.data_dir, config.segment_bytes);
     let opened = opened.map_err(DataDirError::from)?;
-    services.spawn(report_damage(opened.clone(), inbox.clone()));
     let supervisor = Supervisor {
         config: config.clone(),
         settings: settings(&config, &identity),
@@ -233,13 +231,12 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         inbox: inbox.clone(),
         incoming: Arc::new(incoming),
     };
+    supervisor.spawn_watchers(&mut services);
     let mut ended = std::pin::pin!(on_new_thread(|| supervisor.run()));
     let (state, node, dir) = (shared.clone(), inbox.clone(), config.data_dir);
     let (max, handshakes) = (connections.clients, tikv.handle.clone());
     let clients = redis::serve(listener, state, node, guard, max, limits, handshakes);
     services.spawn(clients);
-    let timeout = config.election_timeout;
-    services.spawn(watch_thread(shared.clone(), inbox.clone(), timeout));
     services.spawn(serve_committee(shared.clone(), inbox.clone()));
     services.spawn(require_proofs_after_upgrade(shared.clone(), dir.clone()));
     // The services keep running until the node has handed over leadership.

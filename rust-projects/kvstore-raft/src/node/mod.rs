@@ -11,4 +11,4 @@ pub(crate) mod snapshots;
 pub(crate) mod supervisor;
 pub(crate) mod thread;
 mod timed_files;
-pub(crate) mod watchdog;
+mod watchdog;

@@ -860,11 +860,15 @@ mod tests {
             "a peer's message is taken before most requests of clients"
         );
         drop(incoming);
+        let mut unknown = 0;
         for ask in asks {
-            let answer = ask.await.unwrap();
-            let known = [Answer::Unknown, Answer::Refused(Refused::Busy)];
-            assert!(known.contains(&answer), "{answer:?}");
+            let refusals = [Answer::NoLeader, Answer::Refused(Refused::Busy)];
+            unknown += usize::from(!refusals.contains(&ask.await.unwrap()));
         }
+        assert!(
+            unknown <= 1,
+            "only a request that the node has taken may have an unknown outcome"
+        );
     }
 
     #[tokio::test]

@@ -16,6 +16,7 @@ use proto::peer::peer_client::PeerClient;
 use raft::{Index, NodeId};
 use replica::{Settings, Stop};
 use tokio::runtime::Handle;
+use tokio::task::JoinSet;
 use tonic::transport::Channel;
 
 use super::cluster_state::{Leadership, Shared};
@@ -23,6 +24,7 @@ use super::peers::{Peers, client};
 use super::request_queue::{NodeHandle, NodeRequest, RequestReceiver};
 use super::snapshots;
 use super::thread::{Node, NodeError};
+use super::watchdog::watch_thread;
 use crate::base::config::Config;
 use crate::data_dir::engines::StateDirs;
 use crate::data_dir::open::{compacted_index, open};
@@ -49,6 +51,13 @@ pub(crate) struct Supervisor {
 }
 
 impl Supervisor {
+    /// Starts the tasks that notice a damaged state and a stuck thread.
+    pub(crate) fn spawn_watchers(&self, tasks: &mut JoinSet<()>) {
+        let (shared, timeout) = (self.shared.clone(), self.config.election_timeout);
+        tasks.spawn(report_damage(self.states.clone(), self.inbox.clone()));
+        tasks.spawn(watch_thread(shared, self.inbox.clone(), timeout));
+    }
+
     /// Runs the node until it is stopped or fails. Must be called on a blocking thread of the runtime.
     pub(crate) fn run(self) -> Result<Stop, NodeError> {
         let mut ever_applied = 0;
@@ -215,7 +224,7 @@ async fn unless_stopped<T>(incoming: &RequestReceiver, work: impl Future<Output 
 }
 
 /// Tells the node's thread about damage that background work, a script or a TiKV request has found. Never completes.
-pub(crate) async fn report_damage(states: StateDirs, inbox: NodeHandle) {
+async fn report_damage(states: StateDirs, inbox: NodeHandle) {
     let mut backoff = Backoff::default();
     loop {
         let is_damaged = states.damage().is_some();

@@ -14,7 +14,7 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(250);
 const MIN_PAUSE: Duration = Duration::from_secs(5);
 
 /// Watches the node's thread. Never completes.
-pub(crate) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_timeout: Duration) {
+pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_timeout: Duration) {
     let max_pause = MIN_PAUSE.max(election_timeout * raft::MAX_BUSY_TIMEOUTS);
     let (mut turn, mut pause, mut is_stuck) = (inbox.turn(), Duration::ZERO, false);
     loop {
