@@ -173,11 +173,26 @@ fn cluster_restarts_on_full_disks_and_flushall_frees_them() {
 fn write_that_does_not_fit_into_the_log_blocks_no_others() {
     for count in [1, 3] {
         let place = place(count, count);
-        let disks = (1..=count).map(|id| SmallDisk::mount(&place.data_dir(id), 64));
-        let Ok(disks) = disks.collect::<Result<Vec<_>, _>>() else {
-            return test_support::skip("no small disk can be mounted");
-        };
-        let _nodes: Vec<_> = (1..=count).map(|id| start(&place, id)).collect();
+        let mut disks = Vec::new();
+        let mut nodes: Vec<_> = (1..=count).map(|id| start(&place, id)).collect();
+        // The nodes measure only the disk of their state. So move each log to a disk of its own, whose failure is a surprise.
+        for (id, node) in (1..).zip(&mut nodes) {
+            place.ask(id, &["DBSIZE"]);
+            node.terminate().unwrap();
+            let (log, old) = (
+                place.data_dir(id).join("log"),
+                place.path().join(format!("log-{id}")),
+            );
+            fs::rename(&log, &old).unwrap();
+            let Ok(disk) = SmallDisk::mount(&log, 64) else {
+                return test_support::skip("no small disk can be mounted");
+            };
+            disks.push(disk);
+            for file in fs::read_dir(old).unwrap().flatten() {
+                fs::copy(file.path(), log.join(file.file_name())).unwrap();
+            }
+            node.restart().unwrap();
+        }
         for id in 1..=count {
             assert_eq!(place.ask(id, &["SET", &id.to_string(), "x"]), Reply::OK);
         }
