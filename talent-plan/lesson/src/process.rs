@@ -119,7 +119,11 @@ pub fn start_cleaner() -> io::Result<Child> {
     if let Ok(parent) = std::env::var(CLEANER) {
         // The input ends when the parent ends.
         let _ = io::stdin().read_to_end(&mut Vec::new());
-        kill_marked(|mark| mark.split(':').next() == Some(&parent));
+        // Look several times: a process has no environment during `exec`, and may start a child just before it is killed.
+        for pause_ms in [0, 10, 100, 1000] {
+            std::thread::sleep(Duration::from_millis(pause_ms));
+            kill_marked(|mark| mark.split(':').next() == Some(&parent));
+        }
         std::process::exit(0);
     }
     Command::new(std::env::current_exe()?)
