@@ -111,8 +111,8 @@ fn kill_marked(is_wanted: impl Fn(&str) -> bool) {
     }
 }
 
-/// Starts a second process of this tool, which kills the learner's programs when this process ends, even by Ctrl-C or `kill -9`. Keep the
-/// result until then.
+/// Starts a second process of this tool, which kills the learner's programs when this process ends, even by Ctrl-C or `kill -9`. The
+/// caller must not drop the result before, because that starts the cleaning.
 ///
 /// `main` must call this first. In the second process, the function does not return.
 pub fn start_cleaner() -> io::Result<Child> {

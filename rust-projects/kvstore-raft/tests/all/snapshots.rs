@@ -175,7 +175,7 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
         let place = place(count, count);
         let mut disks = Vec::new();
         let mut nodes: Vec<_> = (1..=count).map(|id| start(&place, id)).collect();
-        // The nodes measure only the disk of their state. So move each log to a disk of its own, whose failure is a surprise.
+        // The nodes measure only the disk of their state. Move each log to another disk, so that the leader accepts a write that its log refuses.
         for (id, node) in (1..).zip(&mut nodes) {
             place.ask(id, &["DBSIZE"]);
             node.terminate().unwrap();

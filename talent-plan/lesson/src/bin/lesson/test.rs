@@ -68,9 +68,7 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
         }
         writeln!(
             io::stderr(),
-            "
-Waiting for a change. Press Ctrl-C to stop.
-"
+            "\nWaiting for a change. Press Ctrl-C to stop.\n"
         )?;
         while sources(&directory) == after {
             std::thread::sleep(Duration::from_millis(200));
@@ -89,7 +87,9 @@ type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
 struct Changes(BTreeMap<PathBuf, u32>);
 
 impl Changes {
-    /// Returns true if the learner has probably saved a file during a run. A file that changes during three runs in a row is an output, unless it is source code.
+    /// Returns true if the learner has probably saved a file during a run.
+    ///
+    /// A file that changes during three runs in a row is an output, unless it is source code.
     fn need_another_run(&mut self, before: &Sources, after: &Sources) -> bool {
         let changed = before.iter().filter(|&(path, time)| {
             // This tool writes lesson.toml.

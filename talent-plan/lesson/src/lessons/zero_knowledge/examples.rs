@@ -46,7 +46,7 @@ impl Examples {
 }
 
 impl User {
-    /// Returns each value of the valid changes alone. It makes the input invalid.
+    /// Returns changes that each contain only one value of a valid change. Each of them makes the input invalid.
     pub(super) fn incomplete_changes(&self) -> impl Iterator<Item = Input> {
         let values = self.valid_changes.iter().flat_map(Input::clone);
         values.map(|value| Input::from_iter([value]))
