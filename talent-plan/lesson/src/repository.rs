@@ -206,15 +206,7 @@ impl Repository {
         }
         let path = self.directory.join(FILE);
         let text = fs::read_to_string(&path)?;
-        let mut lines: Vec<String> = text
-            .lines()
-            .map(|line| {
-                format!(
-                    "{line}
-"
-                )
-            })
-            .collect();
+        let mut lines: Vec<String> = text.lines().map(|line| format!("{line}\n")).collect();
         for (key, value) in [("lesson", lesson), ("stage", stage)] {
             // Take the last line with this key: an earlier one may be a part of the build command.
             let has_key = |line: &&mut String| {
@@ -224,10 +216,7 @@ impl Repository {
                     == Some(key)
             };
             if let Some(line) = lines.iter_mut().rfind(has_key) {
-                *line = format!(
-                    "{key} = \"{value}\"
-"
-                );
+                *line = format!("{key} = \"{value}\"\n");
             }
         }
         replace_file(&path, lines.concat().as_bytes())?;
