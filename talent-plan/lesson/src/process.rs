@@ -34,18 +34,17 @@ pub struct Program {
 impl Program {
     /// Returns the program that `words` start in the directory `base`, or `None` if there are no words.
     ///
-    /// A word that names a file or a directory in `base` becomes an absolute path.
+    /// A word that names a file or a directory in `base` becomes an absolute path. As in a shell, this holds for the first word only if
+    /// it contains a slash.
     pub fn new(words: &[impl AsRef<str>], base: &Path) -> Option<Self> {
-        let absolute = |word: &str| match std::path::absolute(base.join(word)) {
-            Ok(path)
-                if path.is_file()
-                    || (path.is_dir() && word != words[0].as_ref() && !word.is_empty()) =>
-            {
+        let absolute = |(index, word): (usize, &str)| match std::path::absolute(base.join(word)) {
+            Ok(path) if path.exists() && !word.is_empty() && (index > 0 || word.contains('/')) => {
                 path.to_string_lossy().into_owned()
             }
             _ => word.to_owned(),
         };
-        let words: Vec<_> = words.iter().map(|word| absolute(word.as_ref())).collect();
+        let words = words.iter().map(AsRef::as_ref).enumerate().map(absolute);
+        let words: Vec<_> = words.collect();
         let first = words.first()?;
         let executable = python_executable(first, base).unwrap_or_else(|| first.into());
         Some(Self {
@@ -172,6 +171,9 @@ impl fmt::Display for Status {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Code(code) => write!(formatter, "exit code {code}"),
+            Self::Signal(signal) if *signal == Signal::XFSZ.as_raw() => {
+                formatter.write_str("killed because a file or its output exceeded 1 GiB")
+            }
             Self::Signal(signal) => write!(formatter, "killed by signal {signal}"),
             Self::TimedOut(limit) => write!(formatter, "still running after {} s", limit.as_secs()),
         }
@@ -198,6 +200,8 @@ pub struct Process {
 impl Process {
     /// Starts `command`. If the program does not exist, the error says what to do.
     pub fn start(command: &mut Command) -> io::Result<Self> {
+        // Otherwise .NET creates a huge file in memory, which exceeds `LARGEST_FILE`.
+        command.env("DOTNET_EnableWriteXorExecute", "0");
         let child = command.spawn().map_err(|error| {
             let name = command.get_program().to_string_lossy();
             let advice = match &*name {
@@ -205,7 +209,7 @@ impl Process {
                 _ if error.kind() == io::ErrorKind::PermissionDenied => {
                     "make it executable with `chmod +x`"
                 }
-                _ => "install it, or correct `build` and `program` in lesson.toml",
+                _ => "install it, or correct `build` and `program` in lesson.toml; begin the name of your own file with `./`",
             };
             io::Error::new(
                 error.kind(),
@@ -218,6 +222,8 @@ impl Process {
         };
         // This fails if the limit is already lower, or if the process has ended.
         let _ = prlimit(Some(Pid::from_child(&child)), Resource::Fsize, limit);
+        // If a loop fills the memory, the kernel must kill this process, and not the learner's editor. See proc_pid_oom_score_adj(5).
+        let _ = fs::write(format!("/proc/{}/oom_score_adj", child.id()), "1000");
         Ok(Self { child })
     }
 

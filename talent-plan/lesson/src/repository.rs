@@ -8,12 +8,14 @@ use std::process::{Command, Stdio};
 
 use serde::Deserialize;
 
-use crate::{Error, Lesson, Process, Program, course, lessons};
+use crate::{Error, Lesson, Process, Program, course, lessons, quote};
 
 /// The value of `stage` after the last lesson of a series.
 pub const DONE: &str = "done";
 
 const FILE: &str = "lesson.toml";
+/// The directory for the files of failures.
+const FAILURES: &str = ".lesson";
 /// The file that marks a directory of `lesson repair`. It contains the name of the bug.
 pub const REPAIR_MARKER: &str = ".lesson-repair";
 
@@ -65,6 +67,21 @@ pub fn nearest_file() -> Result<Option<PathBuf>, Error> {
         format!("{path} belongs to another user; go to the top directory of your repository")
             .into(),
     )
+}
+
+/// Checks that the current directory is not among the files of a failure, where the learner's own work would be deleted.
+pub fn check_current_directory() -> Result<(), Error> {
+    let current = std::env::current_dir()
+        .map_err(|_| "the current directory no longer exists; go back to your repository")?;
+    let failures = current.ancestors().find(|path| path.ends_with(FAILURES));
+    let Some(repository) = failures.and_then(Path::parent) else {
+        return Ok(());
+    };
+    Err(format!(
+        "the next run deletes the current directory; move your own files out of it, and go back with `cd {}`",
+        quote(&repository.to_string_lossy())
+    )
+    .into())
 }
 
 /// Creates `directory`, and calls `fill`. If `fill` fails without creating a file, a new directory is removed again.
@@ -182,7 +199,7 @@ impl Repository {
 
     /// Returns the directory for the files of failures.
     pub fn failures(&self) -> PathBuf {
-        self.directory.join(".lesson")
+        self.directory.join(FAILURES)
     }
 
     /// Runs the build command, and returns the program. The output of the build goes to standard error.

@@ -19,7 +19,8 @@ pub struct Report {
 /// Runs one stage. If it fails, its files stay in a subdirectory of `failures`.
 pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path) -> Report {
     let directory = failures.join(format!("{}-{}", lesson.name, stage.name));
-    clear(&directory);
+    // The directory may not exist. A symbolic link is removed, not followed.
+    let _ = fs::remove_dir_all(&directory);
     let trial = Trial {
         program: program.marked(&directory),
         directory: directory.clone(),
@@ -32,7 +33,7 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
     }
     trial.program.kill_all();
     if !matches!(outcome, Err(Stop::Failed(_))) {
-        clear(&directory);
+        let _ = fs::remove_dir_all(&directory);
     }
     Report { outcome, directory }
 }
@@ -40,20 +41,6 @@ pub fn stage(lesson: &Lesson, stage: &Stage, program: &Program, failures: &Path)
 /// Cuts off each line of `text` after 1000 characters. It may contain the output of the learner's program.
 fn shorten_lines(text: &mut String) {
     *text = Vec::from_iter(text.lines().map(|line| format!("{line:.1000}"))).join("\n");
-}
-
-/// Removes a directory, if it exists. If the learner's shell is in it, removes only its contents.
-fn clear(directory: &Path) {
-    // Never follow a symbolic link.
-    if fs::remove_file(directory).is_ok() {
-        return;
-    }
-    for entry in fs::read_dir(directory).into_iter().flatten().flatten() {
-        let _ = fs::remove_file(entry.path()).or_else(|_| fs::remove_dir_all(entry.path()));
-    }
-    if !std::env::current_dir().is_ok_and(|current| current == directory) {
-        let _ = fs::remove_dir(directory);
-    }
 }
 
 /// Prints that a test is skipped. Unlike the output of `eprintln!`, the line also appears if the test passes.
@@ -100,16 +87,13 @@ impl Report {
         }
     }
 
-    /// Returns the shell commands that show the failure. They work in every directory.
+    /// Returns the shell commands that show the failure. They work in every directory, and return to it.
     pub fn commands(&self) -> Vec<String> {
         let Some(failure) = self.failure() else {
             return Vec::new();
         };
         let enter = format!("cd {}", quote(&self.directory.to_string_lossy()));
-        [enter]
-            .into_iter()
-            .chain(failure.commands.clone())
-            .collect()
+        [&[enter], &failure.commands[..], &["cd -".to_owned()]].concat()
     }
 
     /// Returns the report for `--json`.

@@ -40,6 +40,28 @@ fn new_refuses_a_used_directory_under_any_name() {
 }
 
 #[test]
+fn nothing_is_created_or_deleted_from_the_directory_of_a_failure() {
+    let directory = repository("", "");
+    let failure = directory.path().join(".lesson/1-version");
+    fs::create_dir_all(&failure).unwrap();
+    fs::write(failure.join("store.py"), "text").unwrap();
+    for arguments in [&[][..], &["new", "my-raft", "--python"]] {
+        let error = errors(lesson(&failure).args(arguments));
+        assert!(error.contains("go back with `cd "), "{error}");
+    }
+    assert_eq!(fs::read_dir(&failure).unwrap().count(), 1);
+    assert!(failure.join("store.py").exists());
+}
+
+#[test]
+fn file_in_the_current_directory_does_not_replace_a_command() {
+    let directory = repository("", "");
+    fs::write(directory.path().join("sh"), "").unwrap();
+    let program = lesson::Program::new(&["sh", "script"], directory.path()).unwrap();
+    assert!(program.to_string().starts_with("sh /"), "{program}");
+}
+
+#[test]
 fn symbolic_links_among_the_files_of_failures_are_not_followed() {
     let (directory, other) = (repository("", ""), tempfile::tempdir().unwrap());
     let (failures, thesis) = (

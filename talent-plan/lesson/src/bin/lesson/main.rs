@@ -54,17 +54,18 @@ fn main() -> ExitCode {
     // The lessons also work without the cleaner.
     let _cleaner = lesson::start_cleaner();
     let arguments: Arguments = command_line::parse();
-    let result = match arguments.command {
-        None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
-        None => test::run(&arguments.test),
-        Some(Command::Hint(_)) if repair::is_in_copy() => repair::hint(),
-        Some(Command::New(arguments)) => new::run(&arguments),
-        Some(Command::Hint(arguments)) => hint::run(&arguments),
-        Some(Command::Compare(arguments)) => compare::run(&arguments),
-        Some(Command::Story(arguments)) => story::run(&arguments),
-        Some(Command::Plan(arguments)) => plan::run(&arguments),
-        Some(Command::Repair(arguments)) => repair::run(&arguments),
-    };
+    let result =
+        lesson::repository::check_current_directory().and_then(|()| match arguments.command {
+            None if arguments.test.program.is_empty() && repair::is_in_copy() => repair::check(),
+            None => test::run(&arguments.test),
+            Some(Command::Hint(_)) if repair::is_in_copy() => repair::hint(),
+            Some(Command::New(arguments)) => new::run(&arguments),
+            Some(Command::Hint(arguments)) => hint::run(&arguments),
+            Some(Command::Compare(arguments)) => compare::run(&arguments),
+            Some(Command::Story(arguments)) => story::run(&arguments),
+            Some(Command::Plan(arguments)) => plan::run(&arguments),
+            Some(Command::Repair(arguments)) => repair::run(&arguments),
+        });
     result.unwrap_or_else(|error| {
         command_line::print_to_stderr(format_args!("error: {error}"));
         ExitCode::from(2)

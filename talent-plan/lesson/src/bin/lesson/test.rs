@@ -58,12 +58,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     let directory = Repository::current()?.directory;
     let mut changes = Changes::default();
     loop {
-        let before = sources(&directory);
+        let before = texts(&sources(&directory));
         if let Err(error) = build().and_then(test) {
             writeln!(io::stderr(), "error: {error}")?;
         }
         let after = sources(&directory);
-        if changes.need_another_run(&before, &after) {
+        if changes.need_another_run(&before, &texts(&after)) {
             continue;
         }
         writeln!(
@@ -81,6 +81,8 @@ const CODE: &[&str] = &["c", "circom", "cpp", "go", "java", "nr", "py", "rs", "t
 
 /// Files with the times of their last changes.
 type Sources = BTreeMap<PathBuf, Option<SystemTime>>;
+/// Text files with their contents.
+type Texts = BTreeMap<PathBuf, String>;
 
 /// The files that have changed during the last run, each with the number of runs in a row during which it has changed.
 #[derive(Default)]
@@ -90,10 +92,10 @@ impl Changes {
     /// Returns true if the learner has probably saved a file during a run.
     ///
     /// A file that changes during three runs in a row is an output, unless it is source code.
-    fn need_another_run(&mut self, before: &Sources, after: &Sources) -> bool {
-        let changed = before.iter().filter(|&(path, time)| {
+    fn need_another_run(&mut self, before: &Texts, after: &Texts) -> bool {
+        let changed = after.iter().filter(|&(path, text)| {
             // This tool writes lesson.toml.
-            after.get(path) != Some(time) && !path.ends_with("lesson.toml")
+            before.get(path) != Some(text) && !path.ends_with("lesson.toml")
         });
         let runs = |path| self.0.get(path).map_or(1, |runs| runs + 1);
         self.0 = changed
@@ -235,14 +237,26 @@ fn sources(directory: &Path) -> Sources {
     found
 }
 
+/// Reads the files that the learner may have written: text of less than 1 MiB.
+fn texts(sources: &Sources) -> Texts {
+    let is_small = |path: &&PathBuf| {
+        path.metadata()
+            .is_ok_and(|it| it.is_file() && it.len() < 1 << 20)
+    };
+    let read = |path: &PathBuf| Some((path.clone(), std::fs::read_to_string(path).ok()?));
+    sources.keys().filter(is_small).filter_map(read).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn saved_file_starts_another_run_but_an_output_does_not() {
-        let at = |seconds| Some(SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
-        let files = |log, code| Sources::from([("log".into(), at(log)), ("code".into(), at(code))]);
+        let files = |log: u32, code: u32| {
+            let versions = [("log", log), ("code", code), ("generated.ts", 0)];
+            Texts::from(versions.map(|(name, version)| (name.into(), version.to_string())))
+        };
         let states =
             [(0, 0), (1, 0), (2, 0), (3, 0), (4, 1), (5, 1)].map(|(log, code)| files(log, code));
         let mut changes = Changes::default();

@@ -191,11 +191,9 @@ impl Test<'_> {
                 hints::KILLED,
             );
         }
-        if self.crash == Crash::Power {
+        if matches!(self.crash, Crash::Power | Crash::FileNames) {
             let event = "The power failed. The disk lost the bytes that were not synced.";
             self.recover(self.disk.files(Written, Synced), event, hints::SYNC)?;
-        }
-        if matches!(self.crash, Crash::Power | Crash::FileNames) {
             let event = format!(
                 "The power failed. The directory {} was not synced, so the disk lost its changes",
                 self.disk.unsynced_directories()

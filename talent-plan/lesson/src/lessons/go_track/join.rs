@@ -95,6 +95,10 @@ fn columns(trial: &Trial) -> Outcome {
     ] {
         join(trial, (&left, l), (&right, r), why, KEY)?;
     }
+    let right = [31, 1000, 10_000, 65_536, 100_000].map(|factor| [0, factor, 0]);
+    let why =
+        "a key such as `a * 1000 + b` is not unique, because a field can be as large as 999999.";
+    join(trial, (&[[7, 1, 0]], &[1, 2]), (&right, &[0, 1]), why, KEY)?;
     Ok(None)
 }
 

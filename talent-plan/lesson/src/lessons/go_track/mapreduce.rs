@@ -262,6 +262,10 @@ fn job(trial: &Trial) -> Outcome {
     let files: Vec<_> = (1..=5).map(file).collect();
     let what = "the most frequent URL of all files is not among the ten most frequent URLs of any one file.";
     top(trial, &files, 3, Size::Small, what)?;
+    let run = Run::new(trial, "top 2 urls-1 urls-1", Size::Small, JOB)?;
+    let expected = top_ten(count(files[0].iter().chain(&files[0])));
+    run.prints(&expected, "a file that is named twice counts twice.", JOB)
+        .map_err(Stop::Failed)?;
     Ok(None)
 }
 

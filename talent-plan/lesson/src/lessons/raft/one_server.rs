@@ -63,6 +63,10 @@ pub(super) fn leader(trial: &Trial) -> Outcome {
                 &rules::HEARTBEAT,
             )?;
         }
+        let (wake, now) = (server.answer.wake, server.now);
+        let expected = format!("`wake` at most 150 ms after {now}");
+        let got = format!("`wake` is {wake}");
+        server.expect(wake <= now + 150, &expected, &got, &rules::HEARTBEAT)?;
         server.wait(150, |_| false)?;
     }
     Ok(None)

@@ -64,7 +64,8 @@ pub(super) fn mix(r1cs: &[u8], first: &[u8], second: &[u8], wire: usize) -> Opti
 
 /// Returns a witness that has the values `inputs` on their wires, and satisfies all constraints. `valid` is any witness of the circuit.
 ///
-/// Repeatedly solves a constraint that has only one unknown wire. Returns `None` if this does not lead to a witness.
+/// Repeatedly solves a constraint that has only one unknown wire. If such a constraint has several solutions, as for a bit, the wire
+/// keeps its value in `valid`. Returns `None` if this does not lead to a witness.
 pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> Option<Vec<u8>> {
     let (place, constraints) = (section(valid)?, constraints(r1cs)?);
     let mut values = vec![None; valid.get(place.clone())?.len() / NUMBER];
@@ -73,8 +74,23 @@ pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> O
         *values.get_mut(wire)? = Some(value);
     }
     let mut pending = Vec::from_iter(&constraints);
-    while let Some(constraint) = pending.pop() {
-        if let Some((wire, value)) = solve_constraint(constraint, &values) {
+    let mut undetermined = Vec::new();
+    loop {
+        let (wire, value) = if let Some(constraint) = pending.pop() {
+            match solve_constraint(constraint, &values) {
+                Some((wire, Some(value))) => (wire, value),
+                other => {
+                    undetermined.extend(other.map(|(wire, _)| wire));
+                    continue;
+                }
+            }
+        } else if let Some(wire) = undetermined.pop() {
+            let old = &valid[place.start + wire * NUMBER..][..NUMBER];
+            (wire, Element::from_bytes(old)?)
+        } else {
+            break;
+        };
+        if values[wire].is_none() {
             values[wire] = Some(value);
             pending.extend(&uses[wire]);
         }
@@ -91,20 +107,39 @@ pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> O
     constraints.iter().all(holds).then_some(file)
 }
 
-/// Returns the only unknown wire of a constraint with its value, if the constraint determines it.
+/// Returns the only unknown wire of a constraint, and its value if the constraint determines it.
 fn solve_constraint(
     constraint: &Constraint,
     values: &[Option<Element>],
-) -> Option<(usize, Element)> {
-    let mut unknown = wires(constraint).filter(|&wire| values[wire].is_none());
+) -> Option<(usize, Option<Element>)> {
+    let is_zero = |sum: &Vec<Term>| {
+        sum.iter().all(|(wire, _)| values[*wire].is_some())
+            && evaluate(sum, values).0 == Element::ZERO
+    };
+    // If one factor is zero, the wires of the other factor do not matter.
+    let ignored = if constraint[..2].iter().any(is_zero) {
+        2
+    } else {
+        0
+    };
+    let relevant = constraint[ignored..]
+        .iter()
+        .flatten()
+        .map(|(wire, _)| *wire);
+    let mut unknown = relevant.filter(|&wire| values[wire].is_none());
     let wire = unknown
         .next()
         .filter(|&first| unknown.all(|other| other == first))?;
     // The constraint is (a + ax x) (b + bx x) = c + cx x.
-    let [(a, ax), (b, bx), (c, cx)] = constraint.each_ref().map(|sum| evaluate(sum, values));
+    let mut sums = constraint.each_ref().map(|sum| evaluate(sum, values));
+    sums[..ignored].fill(Default::default());
+    let [(a, ax), (b, bx), (c, cx)] = sums;
     let factor = ax * b + a * bx + -cx;
     let is_determined = ax * bx == Element::ZERO && factor != Element::ZERO;
-    is_determined.then(|| (wire, (c + -(a * b)) * factor.inverse()))
+    Some((
+        wire,
+        is_determined.then(|| (c + -(a * b)) * factor.inverse()),
+    ))
 }
 
 /// Returns the sum of the known terms, and the sum of the coefficients of the unknown ones.
