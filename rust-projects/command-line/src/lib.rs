@@ -7,6 +7,7 @@
 //! - `--version` with the commit, in release builds;
 //! - the subcommand `completions SHELL`.
 
+mod log;
 mod terminal;
 
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -15,6 +16,7 @@ use std::process::exit;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
+pub use log::LogWriter;
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";

@@ -27,8 +27,9 @@ fn main() -> ExitCode {
             return ExitCode::from(MISUSE);
         }
     };
+    let log = command_line::LogWriter::new(io::stderr());
     let lines = tracing_subscriber::fmt::layer()
-        .with_writer(io::stderr)
+        .with_writer(move || log.clone())
         .with_ansi(io::stderr().is_terminal())
         .with_target(false);
     tracing_subscriber::registry()

@@ -117,7 +117,8 @@ pub(crate) fn main() -> ExitCode {
 
 fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
     let filtered = tracing_subscriber::registry().with(filter.parse::<Targets>()?);
-    let lines = tracing_subscriber::fmt::layer().with_writer(io::stderr);
+    let log = command_line::LogWriter::new(io::stderr());
+    let lines = tracing_subscriber::fmt::layer().with_writer(move || log.clone());
     match format {
         LogFormat::Text => filtered
             .with(lines.with_ansi(io::stderr().is_terminal()))

@@ -69,7 +69,9 @@ impl PartialDir {
         RealFs.create_dir_all(parent(&path))?;
         let created = fs::DirBuilder::new().mode(0o700).create(&path);
         created.map_err(|source| Error::io("create", &path, source))?;
-        Ok(Self { path, target, lock })
+        let partial = Self { path, target, lock };
+        RealFs.create_own_dir(&partial.path)?;
+        Ok(partial)
     }
 
     /// Returns the path of the temporary directory.

@@ -62,6 +62,12 @@ impl Requests {
         self.count > self.max_short
     }
 
+    /// Counts the bytes of a value. The head of a large value counts for all its chunks.
+    fn add_value(&mut self, key: &[u8], value: &Bytes) {
+        self.count +=
+            keyspace::chunked_len_in(key, value).unwrap_or(value.len()) / BYTES_PER_REQUEST;
+    }
+
     /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
     fn add(&mut self, now: Instant) -> Result<()> {
         self.count += 1;
@@ -102,16 +108,18 @@ impl<'a> TransactionReader<'a> {
         lock(&self.state).fetched_bytes > MAX_CACHED_BYTES
     }
 
-    /// Counts a request for each `FETCH_KEYS` items of a scan.
+    /// Counts a request for each `FETCH_KEYS` items of a scan, before it fetches them.
     fn counted<T>(
         &self,
-        items: impl Iterator<Item = Result<T>>,
+        mut items: impl Iterator<Item = Result<T>>,
     ) -> impl Iterator<Item = Result<T>> {
-        items.enumerate().map(|(number, item)| {
-            if number % FETCH_KEYS == 0 {
-                lock(&self.state).requests.add(Instant::now())?;
+        (0..).map_while(move |number| {
+            if number % FETCH_KEYS == 0
+                && let Err(error) = lock(&self.state).requests.add(Instant::now())
+            {
+                return Some(Err(error));
             }
-            item
+            items.next()
         })
     }
 
@@ -151,7 +159,9 @@ impl Reader for TransactionReader<'_> {
             }
         }
         let value = state.cache[&key].clone();
-        state.requests.count += value.as_ref().map_or(0, Bytes::len) / BYTES_PER_REQUEST;
+        if let Some(value) = &value {
+            state.requests.add_value(&key, value);
+        }
         // With more heads, a transaction cannot write anyway.
         if Database::of_value_key(&key).is_some() && state.heads.len() <= MAX_BATCH_KEYS {
             state.heads.insert(key);
@@ -205,6 +215,17 @@ mod tests {
         assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
         assert!(requests.add(early).is_ok());
         assert!(matches!(requests.add(late), Err(Error::TooSlow)));
+    }
+
+    #[test]
+    fn task_without_time_cannot_read_the_chunks_of_a_large_value() {
+        // The flag for chunks, then their id, the value's length, and the stored bytes.
+        let numbers = [1_u64, 1 << 20, 1 << 20].map(u64::to_be_bytes);
+        let head = [&[2], numbers.as_flattened()].concat();
+        let now = Instant::now();
+        let mut requests = Requests::new(now, Duration::ZERO);
+        requests.add_value(&Database::default().value_key(b"large"), &head.into());
+        assert!(matches!(requests.add(now), Err(Error::TooSlow)));
     }
 
     #[test]
