@@ -19,6 +19,8 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use tokio::runtime::{Handle, RuntimeFlavor};
+
 /// Returns the current time in milliseconds since 1970.
 pub(crate) fn now_ms() -> u64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH);
@@ -44,7 +46,7 @@ fn result_on<T: Send + 'static, F: FnOnce() -> T + Send + 'static>(
     work: F,
 ) -> impl Future<Output = io::Result<T>> + use<T, F> {
     let (sender, receiver) = tokio::sync::oneshot::channel();
-    let runtime = tokio::runtime::Handle::current();
+    let runtime = Handle::current();
     let started = thread.spawn(move || {
         let _entered = runtime.enter();
         let _ = sender.send(work());
@@ -66,9 +68,33 @@ fn run_on<F: FnOnce() + Send + 'static>(thread: thread::Builder, work: F) {
     }
 }
 
+/// Runs work that may take long. If this is a thread of a runtime, its other tasks continue meanwhile.
+pub(crate) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
+    match Handle::try_current().map(|runtime| runtime.runtime_flavor()) {
+        Ok(RuntimeFlavor::MultiThread) => tokio::task::block_in_place(work),
+        // A runtime with a single thread is used only by tests.
+        _ => work(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn blocking_work_does_not_stop_other_tasks() {
+        let runtime = tokio::runtime::Builder::new_multi_thread()
+            .worker_threads(1)
+            .build();
+        let (sender, receiver) = mpsc::channel();
+        let work = async move {
+            tokio::spawn(async move { sender.send("it went on") });
+            run_blocking(|| receiver.recv_timeout(std::time::Duration::from_secs(30)))
+        };
+        let runtime = runtime.unwrap();
+        let told = runtime.block_on(runtime.spawn(work)).unwrap();
+        assert_eq!(told, Ok("it went on"));
+    }
 
     #[tokio::test]
     async fn thread_that_cannot_start_gives_an_error() {

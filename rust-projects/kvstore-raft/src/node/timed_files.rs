@@ -1,4 +1,4 @@
-//! Measures the file operations of the state machine, on all threads.
+//! Measures the file operations of the state machine, on all threads, and keeps a disk that hangs from blocking async tasks.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -8,6 +8,7 @@ use storage::Result;
 use storage::file::{DirLock, DiskSpace, File, FileSystem, RealFs};
 
 use super::slow_disk::DiskSpeeds;
+use crate::base::run_blocking;
 
 /// A file system or a file that reports the duration of its operations. Syncs are not reported: they run in the background, and write an
 /// unknown amount of data.
@@ -20,7 +21,7 @@ pub(super) struct Timed<T> {
 impl<T> Timed<T> {
     fn time<R>(&self, bytes: u64, operation: impl FnOnce(&T) -> R) -> R {
         let began = Instant::now();
-        let result = operation(&self.inner);
+        let result = run_blocking(|| operation(&self.inner));
         self.speeds.record(bytes, began, Instant::now());
         result
     }
@@ -33,6 +34,10 @@ impl<T> Timed<T> {
 
 impl File for Timed<Arc<dyn File>> {
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()> {
+        // Moving the other tasks to another thread takes much longer than a cached read.
+        if tokio::task::try_id().is_some() && self.inner.read_cached_at(buffer, offset) {
+            return Ok(());
+        }
         self.time(buffer.len() as u64, |file| {
             file.read_exact_at(buffer, offset)
         })

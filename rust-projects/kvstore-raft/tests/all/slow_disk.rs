@@ -3,7 +3,9 @@
 use std::process::Command;
 use std::time::Duration;
 
-use proto::tikv::pdpb::{GetMembersRequest, TsoRequest, pd_client::PdClient};
+use proto::tikv::kvrpcpb::{Context, RawGetRequest, RawPutRequest};
+use proto::tikv::pdpb::{GetMembersRequest, GetRegionRequest, TsoRequest, pd_client::PdClient};
+use proto::tikv::tikvpb::tikv_client::TikvClient;
 use test_support::{DEADLINE, Process, call, connect, is_installed, leader, until};
 use wire::{ClientError, Reply};
 
@@ -22,7 +24,9 @@ fn can_trace() -> bool {
 fn delay(node: &Process, system_call: &str, by: Duration) -> Process {
     let mut strace = Command::new("strace");
     strace.args(["-fqq", "-o/dev/null", &format!("-p{}", node.id())]);
-    strace.arg(format!("--trace={system_call}"));
+    strace.arg(format!("--trace=preadv2,{system_call}"));
+    // The node finds nothing in the cache of the operating system.
+    strace.arg("--inject=preadv2:error=EAGAIN");
     let micros = by.as_micros();
     strace.arg(format!("--inject={system_call}:delay_exit={micros}"));
     Process::start(strace).unwrap()
@@ -98,4 +102,50 @@ async fn leader_whose_disk_hangs_sends_its_clients_away_until_it_continues() {
         Reply::Bulk("before".into())
     );
     assert!(tikv.get_members(GetMembersRequest::default()).await.is_ok());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn read_that_hangs_does_not_delay_other_tikv_requests() {
+    if !can_trace() {
+        return;
+    }
+    let place = place(1, 1);
+    let node = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "key", "value"]), Reply::OK);
+    let url = format!("http://{}", place.peer_addr(1));
+    let mut driver = PdClient::connect(url.clone()).await.unwrap();
+    let reply = driver.get_region(GetRegionRequest::default()).await;
+    let reply = reply.unwrap().into_inner();
+    let context = reply.region.map(|region| Context {
+        region_id: region.id,
+        region_epoch: region.region_epoch,
+        peer: reply.leader,
+        ..Context::default()
+    });
+    let mut tikv = TikvClient::connect(url).await.unwrap();
+    let put = |number: u32| RawPutRequest {
+        context: context.clone(),
+        key: number.to_be_bytes().to_vec().into(),
+        value: vec![b'v'; 5000].into(),
+        ..RawPutRequest::default()
+    };
+    let get = |number: u32| RawGetRequest {
+        context: context.clone(),
+        key: put(number).key,
+        ..RawGetRequest::default()
+    };
+
+    let _strace = delay(&node, "pread64", 10 * DEADLINE);
+    // Reads succeed until strace has attached. Each value is read only once, so that no cache hides the disk.
+    for number in 0.. {
+        let stored = tikv.raw_put(put(number)).await.unwrap().into_inner();
+        assert_eq!(stored.region_error, None);
+        let read = tokio::time::timeout(Duration::from_secs(1), tikv.raw_get(get(number)));
+        if read.await.is_err() {
+            break;
+        }
+        assert!(number < 10_000, "no read hangs");
+    }
+    let missing = tokio::time::timeout(DEADLINE, tikv.raw_get(get(u32::MAX))).await;
+    assert!(missing.unwrap().unwrap().into_inner().not_found);
 }

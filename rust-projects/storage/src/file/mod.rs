@@ -25,6 +25,12 @@ pub trait File: Send + Sync + fmt::Debug {
     /// I/O errors, including `UnexpectedEof` if the file ends before the buffer is full.
     fn read_exact_at(&self, buffer: &mut [u8], offset: u64) -> Result<()>;
 
+    /// Like [`Self::read_exact_at`], but never waits for the disk. Returns false unless the operating system has cached
+    /// all the bytes.
+    fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
+        false
+    }
+
     /// Writes all of `data` at `offset`, extending the file as needed. After an error, any part of `data` may have been
     /// written.
     ///

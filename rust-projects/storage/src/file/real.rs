@@ -107,6 +107,13 @@ impl File for RealFile {
             .map_err(self.fail("read"))
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
+        let (len, flags) = (buffer.len(), rustix::io::ReadWriteFlags::NOWAIT);
+        let buffers = &mut [io::IoSliceMut::new(buffer)];
+        rustix::io::preadv2(&self.file, buffers, offset, flags) == Ok(len)
+    }
+
     fn write_all_at(&self, data: &[u8], offset: u64) -> Result<()> {
         self.file
             .write_all_at(data, offset)

@@ -12,7 +12,7 @@ use tokio::time::sleep;
 use super::resolving::finish_below;
 use super::store::{Failure, Store};
 use super::values;
-use super::work::run_blocking;
+use crate::base::run_blocking;
 
 /// Pause between two rounds of garbage collection.
 const PAUSE: Duration = Duration::from_secs(5);

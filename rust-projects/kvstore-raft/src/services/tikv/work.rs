@@ -8,12 +8,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use percolator::{Column, LockInfo};
 use storage::{Direction, EngineKind, Entries, Error, KeyRange, Keys, Reader};
-use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::sync::Semaphore;
-use tokio::task::block_in_place;
 
 use super::store::{Failure, Store};
 use crate::base::connections::{client_has_gone, long_read_of_connection};
+use crate::base::run_blocking;
 
 /// Maximum number of records that a request may read on an async thread. A longer read is started again as blocking work.
 const GLANCE: usize = 256;
@@ -42,15 +41,6 @@ pub(super) async fn detached<T: Send + 'static>(
     match tokio::spawn(work).await {
         Ok(done) => done,
         Err(error) => Err(Failure::Broken(error.to_string())),
-    }
-}
-
-/// Runs work that may read any number of records. Other requests continue meanwhile.
-pub(super) fn run_blocking<T>(work: impl FnOnce() -> T) -> T {
-    match Handle::current().runtime_flavor() {
-        RuntimeFlavor::MultiThread => block_in_place(work),
-        // A runtime with a single thread is used only by tests.
-        _ => work(),
     }
 }
 
@@ -277,25 +267,10 @@ impl<F: Fn(usize) -> bool + Sync> Reader for LimitedReader<'_, F> {
 
 #[cfg(test)]
 mod tests {
-    use std::sync::mpsc;
-
     use storage::{Batch, Engine, MemoryEngine};
     use tokio::runtime::Builder;
 
     use super::*;
-
-    #[test]
-    fn blocking_work_does_not_stop_other_tasks() {
-        let runtime = Builder::new_multi_thread().worker_threads(1).build();
-        let (sender, receiver) = mpsc::channel();
-        let work = async move {
-            tokio::spawn(async move { sender.send("it went on") });
-            run_blocking(|| receiver.recv_timeout(Duration::from_secs(30)))
-        };
-        let runtime = runtime.unwrap();
-        let told = runtime.block_on(runtime.spawn(work)).unwrap();
-        assert_eq!(told, Ok("it went on"));
-    }
 
     #[test]
     fn only_long_reads_run_as_blocking_work() {
