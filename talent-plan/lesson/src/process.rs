@@ -82,7 +82,8 @@ impl Program {
         self.with_environment(command)
     }
 
-    fn with_environment(&self, mut command: Command) -> Command {
+    /// Marks `command` as a part of this program, so that it ends with the stage or with this tool.
+    pub(crate) fn with_environment(&self, mut command: Command) -> Command {
         // A failure shows the end of standard error, where a backtrace would hide the message of a panic.
         command.env(MARK, &self.mark).env("RUST_BACKTRACE", "0");
         command

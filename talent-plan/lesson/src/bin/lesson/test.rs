@@ -219,7 +219,7 @@ fn exit_code(first: Option<&NotPassed>) -> ExitCode {
 /// Returns the source files below `directory`.
 fn sources(directory: &Path) -> Sources {
     // The learner does not edit these directories.
-    const GENERATED: &[&str] = &["target", "__pycache__", "node_modules"];
+    const GENERATED: &[&str] = &["target", "__pycache__", "node_modules", "venv"];
     let mut found = Sources::new();
     for entry in std::fs::read_dir(directory).into_iter().flatten().flatten() {
         let (name, path) = (entry.file_name(), entry.path());

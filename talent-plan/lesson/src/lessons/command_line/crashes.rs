@@ -26,6 +26,15 @@ enum Crash {
     FileNames,
 }
 
+/// The store before the commands of a test.
+#[derive(Default)]
+struct Start<'a> {
+    /// The commands that have created the files.
+    history: Option<&'a str>,
+    files: Files,
+    allowed: Allowed<'a>,
+}
+
 /// If a command makes more writes than this, crashes are tested only at some of them.
 const MOST_WRITES: usize = 50;
 
@@ -40,7 +49,33 @@ pub(super) fn power(trial: &Trial) -> Outcome {
 }
 
 pub(super) fn torn_write(trial: &Trial) -> Outcome {
-    crash_during_all(trial, Crash::TornWrite)
+    let remark = crash_during_all(trial, Crash::TornWrite)?;
+    killed_after_torn_write(trial)?;
+    Ok(remark)
+}
+
+/// Tests crashes while the program recovers from a torn write.
+fn killed_after_torn_write(trial: &Trial) -> Outcome<()> {
+    let mut store = Store::empty(trial, "`set` must work.", hints::LOG)?;
+    store.set("a", "1")?;
+    let mut disk = Disk::new(&store.files()?, false);
+    for change in record(trial, &mut store, &["set", "b", "2"], disk.clone())? {
+        if let Change::Write {
+            file, offset, data, ..
+        } = &change
+        {
+            disk.write(*file, *offset, &data[..data.len() / 2]);
+            break;
+        }
+        disk.apply(&change);
+    }
+    drop(store);
+    let start = Start {
+        history: Some("set a 1, and set b 2, during which the power failed"),
+        files: disk.files(Version::Written, Version::Written),
+        allowed: Allowed::from([("a", vec![Some("1")]), ("b", vec![None, Some("2")])]),
+    };
+    crash_during(trial, Crash::Kill, start, &[&["set", "b", "3"]]).map(drop)
 }
 
 pub(super) fn file_names(trial: &Trial) -> Outcome {
@@ -50,19 +85,22 @@ pub(super) fn file_names(trial: &Trial) -> Outcome {
 /// Tests crashes during the first commands on a new store, and during a compaction.
 fn crash_during_all(trial: &Trial, crash: Crash) -> Outcome {
     strace::check(calls::OPTIONS)?;
-    let mut count = crash_during(trial, crash, Files::new(), Allowed::new(), SMALL_COMMANDS)?;
+    let mut count = crash_during(trial, crash, Start::default(), SMALL_COMMANDS)?;
     let (files, number) = before_compaction(trial)?;
     let (old, new) = (large(number - 1), large(number));
-    let allowed = Allowed::from([
-        ("old", vec![Some("1")]),
-        ("removed", vec![None]),
-        ("a", vec![Some(old.as_str())]),
-    ]);
+    let start = Start {
+        history: Some("set old 1, set removed 1, rm removed, and many times set a"),
+        files,
+        allowed: Allowed::from([
+            ("old", vec![Some("1")]),
+            ("removed", vec![None]),
+            ("a", vec![Some(old.as_str())]),
+        ]),
+    };
     count += crash_during(
         trial,
         crash,
-        files,
-        allowed,
+        start,
         &[&["set", "a", &new], &["set", "b", "2"]],
     )?;
     Ok(Some(format!("{count} crashes")))
@@ -87,27 +125,26 @@ fn before_compaction(trial: &Trial) -> Outcome<(Files, usize)> {
     }
 }
 
-/// Runs `commands` on `files`, whose keys have the `allowed` values, and tests all crashes. Returns their number.
+/// Runs `commands`, and tests all crashes. Returns their number.
 fn crash_during<'a>(
     trial: &'a Trial,
     crash: Crash,
-    files: Files,
-    allowed: Allowed<'a>,
+    start: Start<'a>,
     commands: &[&[&'a str]],
 ) -> Outcome<usize> {
+    let Start {
+        history,
+        files,
+        allowed,
+    } = start;
     let mut test = Test {
         trial,
         crash,
         disk: Disk::new(&files, crash == Crash::FileNames),
-        timeline: Vec::new(),
+        timeline: Vec::from_iter(history.map(|commands| format!("Earlier commands: {commands}"))),
         tested: HashSet::new(),
         allowed,
     };
-    if !files.is_empty() {
-        test.timeline.push(
-            "Earlier commands: set old 1, set removed 1, rm removed, and many times set a".into(),
-        );
-    }
     let mut store = Store::new(trial, files, "this command must work.", hints::LOG)?;
     for command in commands {
         let (key, value) = (command[1], command.get(2).copied());

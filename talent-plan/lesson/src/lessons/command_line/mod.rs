@@ -292,7 +292,9 @@ fn flipped_bit(trial: &Trial) -> Outcome {
                 ),
             ];
             // The store may drop the last record, as after an interrupted write.
-            for (key, values) in [("a", &[Some("new")][..]), ("b", &[Some("last"), None])] {
+            let (a, b) = (("a", &[Some("new")][..]), ("b", &[Some("last"), None][..]));
+            // An earlier command may cut off the log although it reports an error.
+            for (key, values) in [a, b, a] {
                 let output = store.run(&["get", key])?;
                 let is_error = matches!(output.status, Status::Code(1..) | Status::Signal(_));
                 let allowed = values.iter().copied().map(Reply::value);
@@ -308,7 +310,7 @@ fn flipped_bit(trial: &Trial) -> Outcome {
     Ok(None)
 }
 
-/// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one costs two starts of the program.
+/// Returns the offsets of the current values in a file, and a sample of all other offsets. Each one costs three starts of the program.
 fn offsets_to_damage(bytes: &[u8]) -> impl Iterator<Item = usize> {
     const MOST_BYTES: usize = 200;
     // Zeros at the end are space that the program has reserved.

@@ -87,11 +87,12 @@ const ERRORS: Rule = Rule {
 
 pub(super) fn errors(trial: &Trial) -> Outcome {
     let (mut session, client) = Session::start(trial, &ERRORS)?;
-    let wrong: [&[&str]; 5] = [
+    let wrong: [&[&str]; 6] = [
         &["FLY", "a"],
         &["GET"],
         &["GET", "a", "b"],
         &["SET", "a"],
+        &["SET", "a", "1", "2"],
         &["DEL"],
     ];
     for words in wrong {
@@ -213,6 +214,13 @@ pub(super) fn split_requests(trial: &Trial) -> Outcome {
         session.expect(client, OK)?;
         session.call(client, &["GET", "a"], &bulk(value))?;
     }
+    session.rule = &PIPELINING;
+    session.note("the next bytes are a whole request and the beginning of another");
+    session.send_bytes(client, b"*1\r\n$4\r\nPING\r\n*2\r\n$3\r\nGE");
+    session.settle();
+    session.send_bytes(client, b"T\r\n$1\r\na\r\n");
+    session.expect(client, PONG)?;
+    session.expect(client, &bulk("hello again"))?;
     Ok(None)
 }
 
@@ -249,6 +257,13 @@ pub(super) fn binary_safe(trial: &Trial) -> Outcome {
         session.call(client, &["SET", key, value], OK)?;
         session.call(client, &["GET", key], &bulk(value))?;
     }
+    session.rule = &COUNTS_BYTES;
+    session.note("the next request arrives in two pieces, which divide the character \u{e9}");
+    session.send_bytes(client, b"*3\r\n$3\r\nSET\r\n$1\r\nd\r\n$5\r\ncaf\xc3");
+    session.settle();
+    session.send_bytes(client, b"\xa9\r\n");
+    session.expect(client, OK)?;
+    session.call(client, &["GET", "d"], &bulk("caf\u{e9}"))?;
     session.rule = &STORED_TEXT;
     let (mut session, client) = session.restart()?;
     for (key, value, _) in pairs {

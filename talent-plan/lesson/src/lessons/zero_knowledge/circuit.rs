@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde_json::Value;
 
 use super::examples::{Examples, Input};
-use crate::{Outcome, Output, Process, Status, Stop, Trial, course, quote};
+use crate::{Outcome, Output, Process, Program, Status, Stop, Trial, course, quote};
 
 /// The file with the input of the last run.
 pub(super) const INPUT: &str = "input.json";
@@ -36,6 +36,8 @@ pub(super) struct Circuit {
     pub(super) signals: Vec<Signal>,
     zk_prove: PathBuf,
     directory: PathBuf,
+    /// The learner's program, whose environment `zk-prove` gets.
+    program: Program,
 }
 
 impl Circuit {
@@ -48,6 +50,7 @@ impl Circuit {
             signals: Vec::new(),
             zk_prove: find_zk_prove()?,
             directory: trial.directory.clone(),
+            program: trial.program.clone(),
         };
         match path.extension().filter(|_| path.is_file()) {
             Some(extension) if extension == "r1cs" => circuit.read_circom(&path)?,
@@ -190,7 +193,7 @@ impl Circuit {
 
     /// Runs `zk-prove`. Its exit code is 1 if it refuses an input or finds a fault.
     pub(super) fn run(&self, arguments: &[&str]) -> Outcome<Output> {
-        let mut command = Command::new(&self.zk_prove);
+        let mut command = self.program.with_environment(Command::new(&self.zk_prove));
         command.args(arguments).current_dir(&self.directory);
         let output = Process::run(&mut command, LIMIT)?;
         match output.status {
