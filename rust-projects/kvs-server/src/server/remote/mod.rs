@@ -39,6 +39,8 @@ const LATE_COMMIT_MS: u64 = 5000;
 const EXPIRE_KEYS: usize = 256;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
 const GC_AGE: Duration = Duration::from_secs(600);
+/// Size of the changes, locks and replies, in bytes, at which a transaction takes no further task.
+const FULL_BYTES: usize = 1 << 20;
 
 /// The state shared by all connections.
 struct Server {
@@ -193,7 +195,7 @@ impl Server {
                     return Ok(Default::default());
                 }
                 let (reader, mut batch) = (
-                    TransactionReader::new(view, std::iter::empty()),
+                    TransactionReader::new(view, std::iter::empty(), false),
                     Batch::new(),
                 );
                 let swept = keyspace::expire_since(

@@ -9,8 +9,12 @@ use commands::{Database, keyspace};
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
+use super::FULL_BYTES;
+
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
+/// Number of keys that are fetched together if their values may be large. With 64 KiB each, they fill a transaction.
+const FEW_KEYS: usize = 16;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
 /// Number of requests to the cluster above which a task is long. Only long tasks have a time limit: the others must survive an election.
@@ -30,6 +34,8 @@ struct State<'a> {
     cached_bytes: usize,
     /// Keys that commands will probably read next. They are fetched together with the next key that is missing.
     expected: Box<dyn Iterator<Item = Bytes> + Send + 'a>,
+    /// Number of keys for the next fetch.
+    fetch_keys: usize,
     /// The heads that were read. Each change of a key writes its head, so locks on the heads also protect the other records.
     heads: BTreeSet<Bytes>,
     requests: Requests,
@@ -79,13 +85,19 @@ impl Requests {
 }
 
 impl<'a> TransactionReader<'a> {
-    pub(super) fn new(view: &'a View, expected: impl Iterator<Item = Bytes> + Send + 'a) -> Self {
+    /// Creates a reader. If the server `is_behind` with its tasks, the reader looks at the size of a few values before it fetches many.
+    pub(super) fn new(
+        view: &'a View,
+        expected: impl Iterator<Item = Bytes> + Send + 'a,
+        is_behind: bool,
+    ) -> Self {
         Self {
             view,
             state: Mutex::new(State {
                 cache: HashMap::new(),
                 cached_bytes: 0,
                 expected: Box::new(expected),
+                fetch_keys: if is_behind { FEW_KEYS } else { FETCH_KEYS },
                 heads: BTreeSet::new(),
                 requests: Requests::default(),
                 fetched_bytes: 0,
@@ -129,6 +141,12 @@ impl<'a> TransactionReader<'a> {
     }
 }
 
+/// Returns the number of keys to fetch if their values are like `values`. A full transaction would throw the others away.
+fn keys_that_fit(values: &[Option<Bytes>]) -> usize {
+    let bytes: usize = values.iter().flatten().map(Bytes::len).sum();
+    (FULL_BYTES * values.len() / bytes.max(1)).clamp(FEW_KEYS, FETCH_KEYS)
+}
+
 fn lock<T>(state: &Mutex<T>) -> MutexGuard<'_, T> {
     state.lock().unwrap_or_else(PoisonError::into_inner)
 }
@@ -145,11 +163,12 @@ impl Reader for TransactionReader<'_> {
                 (state.cache, state.cached_bytes) = Default::default();
             }
             state.requests.add(Instant::now())?;
-            let expected = state.expected.by_ref().take(FETCH_KEYS - 1);
+            let expected = state.expected.by_ref().take(state.fetch_keys - 1);
             let keys: Vec<_> = expected.chain([key.clone()]).collect();
             let values = self
                 .view
                 .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+            state.fetch_keys = keys_that_fit(&values);
             for (key, value) in keys.into_iter().zip(values) {
                 let bytes =
                     key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
@@ -215,6 +234,15 @@ mod tests {
         assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
         assert!(requests.add(early).is_ok());
         assert!(matches!(requests.add(late), Err(Error::TooSlow)));
+    }
+
+    #[test]
+    fn large_values_are_fetched_in_small_groups() {
+        let of_size = |bytes| keys_that_fit(&vec![Some(vec![0; bytes].into()); 16]);
+        assert_eq!(
+            [0, 100, 16 << 10, 64 << 10].map(of_size),
+            [256, 256, 64, 16]
+        );
     }
 
     #[test]

@@ -17,11 +17,10 @@ use storage_tikv::{Changes, Timestamp, View};
 use wire::Reply;
 
 use super::reader::{CHEAP_REQUESTS, TransactionReader};
-use super::{GC_AGE, Server};
+use super::{FULL_BYTES, GC_AGE, Server};
 
-/// Number of keys, and size of the changes, locks and replies in bytes, at which a transaction takes no further task.
+/// Number of keys at which a transaction takes no further task.
 const FULL_KEYS: usize = 1024;
-const FULL_BYTES: usize = 1 << 20;
 /// Time of the tasks that can be slow at which a transaction takes no further task. Other tasks do not count: they mostly wait for the
 /// cluster, and smaller transactions would make a slow cluster even slower.
 const FULL_TIME: Duration = Duration::from_millis(50);
@@ -149,7 +148,9 @@ pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<D
         let accepted = tasks
             .iter()
             .filter(|(task, waited)| !task.is_refused(*waited));
-        let reader = TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()));
+        let is_behind = tasks.iter().any(|(_, waited)| *waited > FULL_TIME);
+        let reader =
+            TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()), is_behind);
         let mut transaction = Transaction {
             server,
             view,
