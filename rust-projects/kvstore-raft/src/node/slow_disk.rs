@@ -4,7 +4,7 @@
 //! leader must transfer its leadership, or one slow disk would delay all clients.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -26,6 +26,9 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(2);
 pub(crate) struct DiskSpeeds {
     state: Mutex<State>,
     alarm: AtomicBool,
+    /// The numbers of running file operations, in two groups. New operations join the group `is_second`, so the other group only shrinks.
+    running: [AtomicUsize; 2],
+    is_second: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -41,6 +44,33 @@ struct State {
 impl DiskSpeeds {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs and records a file operation that reads or writes `bytes` bytes.
+    pub(super) fn measure<T>(&self, bytes: u64, operation: impl FnOnce() -> T) -> T {
+        let group = &self.running[usize::from(self.is_second.load(Ordering::Relaxed))];
+        let began = Instant::now();
+        group.fetch_add(1, Ordering::Relaxed);
+        let result = operation();
+        group.fetch_sub(1, Ordering::Relaxed);
+        self.record(bytes, began, Instant::now());
+        result
+    }
+
+    /// Returns true if an operation is still running that began before this function last returned false.
+    pub(super) fn has_old_operation(&self) -> bool {
+        let older = !self.is_second.load(Ordering::Relaxed);
+        let is_running = self.running[usize::from(older)].load(Ordering::Relaxed) > 0;
+        if !is_running {
+            self.is_second.store(older, Ordering::Relaxed);
+        }
+        is_running
+    }
+
+    /// Records that an operation does not end. The disk is then slow.
+    pub(super) fn record_hang(&self, now: Instant) {
+        self.state().delayed = Some(now);
+        self.alarm.store(true, Ordering::Relaxed);
     }
 
     /// Records an operation that read or wrote `bytes` bytes: a write to the log, or a file operation of the state machine.

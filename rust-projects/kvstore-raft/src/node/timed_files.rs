@@ -2,7 +2,6 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::Instant;
 
 use storage::Result;
 use storage::file::{DirLock, DiskSpace, File, FileSystem, RealFs};
@@ -20,10 +19,7 @@ pub(super) struct Timed<T> {
 
 impl<T> Timed<T> {
     fn time<R>(&self, bytes: u64, operation: impl FnOnce(&T) -> R) -> R {
-        let began = Instant::now();
-        let result = run_blocking(|| operation(&self.inner));
-        self.speeds.record(bytes, began, Instant::now());
-        result
+        run_blocking(|| self.speeds.measure(bytes, || operation(&self.inner)))
     }
 
     fn file(&self, open: impl FnOnce(&T) -> Result<Arc<dyn File>>) -> Result<Arc<dyn File>> {

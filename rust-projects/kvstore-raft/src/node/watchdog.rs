@@ -2,8 +2,10 @@
 //!
 //! The other nodes elect a new leader by themselves. But the services of this node would keep naming the old one, and clients without a
 //! timeout would wait for ever.
+//!
+//! If a file operation hangs on another thread, such as that of the scripts, the node transfers its leadership as for a slow disk.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use super::cluster_state::Shared;
 use super::request_queue::NodeHandle;
@@ -17,8 +19,16 @@ const MIN_PAUSE: Duration = Duration::from_secs(5);
 pub(super) async fn watch_thread(shared: Shared, inbox: NodeHandle, election_timeout: Duration) {
     let max_pause = MIN_PAUSE.max(election_timeout * raft::MAX_BUSY_TIMEOUTS);
     let (mut turn, mut pause, mut is_stuck) = (inbox.turn(), Duration::ZERO, false);
+    let mut hang = Duration::ZERO;
     loop {
         tokio::time::sleep(CHECK_INTERVAL).await;
+        hang = match inbox.disk_speeds().has_old_operation() {
+            true => hang + CHECK_INTERVAL,
+            false => Duration::ZERO,
+        };
+        if hang >= max_pause {
+            inbox.disk_speeds().record_hang(Instant::now());
+        }
         let previous = std::mem::replace(&mut turn, inbox.turn());
         // The clients of a single node have no other node to go to.
         let has_peers = shared.look().registry.members().count() > 1;

@@ -11,6 +11,9 @@ use wire::{ClientError, Reply};
 
 use crate::support::place;
 
+/// A delay that counts as slow.
+const SLOW: Duration = Duration::from_millis(1100);
+
 fn can_trace() -> bool {
     let scope = std::fs::read_to_string("/proc/sys/kernel/yama/ptrace_scope");
     let can = is_installed("strace") && !scope.is_ok_and(|scope| scope.trim() != "0");
@@ -32,7 +35,8 @@ fn delay(node: &Process, system_call: &str, by: Duration) -> Process {
     Process::start(strace).unwrap()
 }
 
-fn check_transfer(system_call: &str) {
+/// Delays a system call of the leader `by` a time, and sends `command` with a key and one more argument until another node leads.
+fn check_transfer(system_call: &str, by: Duration, command: &[&str]) {
     if !can_trace() {
         return;
     }
@@ -44,23 +48,32 @@ fn check_transfer(system_call: &str) {
         assert_eq!(place.ask(1, &["SET", key, &"v".repeat(5000)]), Reply::OK);
     }
     let slow = leader(place.port(1));
-    let _strace = delay(&nodes[slow - 1], system_call, Duration::from_millis(1100));
+    let _strace = delay(&nodes[slow - 1], system_call, by);
 
     let (other, mut keys) = (slow % 3 + 1, keys.iter().cycle());
     until("another node leads", || {
-        place.ask(other, &["APPEND", keys.next().unwrap(), "v"]);
+        let request = [command, &[keys.next().unwrap(), "v"]].concat();
+        let request = Vec::from_iter(request.iter().map(|word| word.as_bytes()));
+        // The command may fail while the disk is slow.
+        let _ = connect(place.port(other)).call(&request);
         (leader(place.port(other)) != slow).then_some(())
     });
 }
 
 #[test]
 fn leader_with_slow_statfs_transfers_its_leadership() {
-    check_transfer("statfs");
+    check_transfer("statfs", SLOW, &["APPEND"]);
 }
 
 #[test]
 fn leader_with_slow_reads_transfers_its_leadership() {
-    check_transfer("pread64");
+    check_transfer("pread64", SLOW, &["APPEND"]);
+}
+
+#[test]
+fn leader_whose_script_hangs_in_a_read_transfers_its_leadership() {
+    let script = ["EVAL", "return #redis.call('GET', KEYS[1])", "1"];
+    check_transfer("pread64", 10 * DEADLINE, &script);
 }
 
 #[tokio::test(flavor = "multi_thread")]
