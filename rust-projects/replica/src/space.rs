@@ -185,7 +185,8 @@ impl Replica {
         }
         self.release_kept_entries();
         self.trim_log(space);
-        if std::mem::take(&mut self.disks.has_refused)
+        // A leader that cannot apply its log answers no reads, so some clients never get as far as a write.
+        if (std::mem::take(&mut self.disks.has_refused) || self.disks.apply_again.is_some())
             && let Some(to) = self.leader_with_more_room()
         {
             // If the transfer fails, the next refused write starts another one.

@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use replica::{Space, Staging, StateEngine};
-use storage::file::FileSystem;
+use storage::file::{FileSystem, RealFs};
 use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 
 /// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can follow it. Writes of at most this size
@@ -170,10 +170,15 @@ impl StateDirs {
             Err(storage::Error::DiskFull { .. }) => 0,
             _ => options.files.space(dir).available,
         };
+        // The reserve cannot pay for a new file. A deletion that needs one would block all reads.
+        let reserved_for_deletions = match available == 0 && RealFs.lacks_inodes(dir) {
+            true => 0,
+            false => reserve.usable_bytes(Purpose::Deletion),
+        };
         Space {
             available,
             reserved: reserve.usable_bytes(Purpose::Essential),
-            reserved_for_deletions: reserve.usable_bytes(Purpose::Deletion),
+            reserved_for_deletions,
             data_bytes,
             log_bytes,
         }

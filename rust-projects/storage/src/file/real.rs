@@ -78,6 +78,11 @@ impl RealFs {
         Ok(())
     }
 
+    /// Returns true if the disk of `dir` has almost no free inodes.
+    pub fn lacks_inodes(self, dir: &Path) -> bool {
+        rustix::fs::statvfs(dir).is_ok_and(|disk| lacks_inodes(&disk))
+    }
+
     /// Returns a warning for the operator if other users have access to the data directory `dir`.
     pub fn access_warning(self, dir: &Path) -> Option<String> {
         let mode = fs::metadata(dir).ok()?.mode();
@@ -174,12 +179,16 @@ fn disable_copy_on_write(dir: &Path) -> io::Result<()> {
     Ok(ioctl_setflags(&dir, ioctl_getflags(&dir)? | IFlags::NOCOW)?)
 }
 
-/// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon needs a new file.
-fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
+fn lacks_inodes(disk: &rustix::fs::StatVfs) -> bool {
     /// Number of inodes that are left for compaction.
     const MIN_INODES: u64 = 4;
     // File systems without a limit on inodes report a total of 0.
-    match disk.f_files > 0 && disk.f_favail < MIN_INODES {
+    disk.f_files > 0 && disk.f_favail < MIN_INODES
+}
+
+/// Returns the free bytes of a disk. A disk without free inodes counts as full, because a log soon needs a new file.
+fn available_bytes(disk: &rustix::fs::StatVfs) -> u64 {
+    match lacks_inodes(disk) {
         true => 0,
         false => disk.f_bavail.saturating_mul(disk.f_frsize),
     }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use commands::eviction::{MemoryLimit, Policy};
 use raft::{Configuration, NodeId, Refused};
-use replica::{Answer, Changes, Event, Recovered, Replica, Settings, Space};
+use replica::{Answer, Changes, Event, Order, Recovered, Replica, Settings, Space};
 use storage::file::fault::FaultFs;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Direction, KeyRange};
@@ -148,6 +148,11 @@ fn entries_for_a_lagging_follower_stay_until_the_disk_is_full() {
 
 /// Returns a cluster of one server, which does not know that its disk has only 50 kB.
 fn with_small_disk(change: fn(&mut Settings)) -> (Cluster, FaultFs) {
+    with_small_first_disk(1, change)
+}
+
+/// Like [`with_small_disk`], but with `size` servers. Only server 1 has the small disk.
+fn with_small_first_disk(size: NodeId, change: fn(&mut Settings)) -> (Cluster, FaultFs) {
     let disk = FaultFs::new();
     disk.set_capacity(Some(50_000));
     let options = Options {
@@ -157,13 +162,13 @@ fn with_small_disk(change: fn(&mut Settings)) -> (Cluster, FaultFs) {
     };
     let engine = Arc::new(LogEngine::open(Path::new("/state"), options).unwrap());
     let log = Recovered {
-        configuration: Configuration::of_voters([1]),
+        configuration: Configuration::of_voters(1..=size),
         ..Recovered::default()
     };
     let mut settings = Settings::new(1);
     settings.apply_bytes = 1000;
     change(&mut settings);
-    let mut cluster = Cluster::of(1, std::iter::empty(), |_| {});
+    let mut cluster = Cluster::of(size, 2..=size, |_| {});
     let (replica, _) = Replica::open(settings, engine, log, 1, cluster.now, 1).unwrap();
     cluster.servers.insert(1, replica);
     cluster.pass(2000);
@@ -188,6 +193,17 @@ fn entry_that_does_not_fit_waits_for_space_or_a_deletion() {
         let exists = Reply::Integer(deletion.is_none().into());
         assert_eq!(cluster.read_stale(1, "EXISTS large"), exists);
     }
+}
+
+#[test]
+fn leader_that_cannot_apply_transfers_its_leadership_without_a_refused_write() {
+    let (mut cluster, _disk) = with_small_first_disk(3, |_| {});
+    cluster.ask(|client| Event::Order(client, Order::Transfer(Some(1))));
+    cluster.pass(1000);
+    assert_eq!(cluster.leader(), 1);
+    write(&mut cluster, 1, &set(100_000));
+    measure(&mut cluster, &[1, 2, 3], AMPLE);
+    assert_ne!(cluster.leader(), 1);
 }
 
 #[test]
