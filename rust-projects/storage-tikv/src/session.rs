@@ -419,6 +419,19 @@ impl Session {
         }
     }
 
+    /// Returns the safe point: the cluster may have removed the versions that only reads below it can see.
+    pub(crate) async fn safe_point(&self) -> Result<Timestamp> {
+        let get = |mut driver: pd::pd_client::PdClient<_>, header| async move {
+            let request = pd::GetGcSafePointRequest { header };
+            let reply = driver.get_gc_safe_point(request).await?.into_inner();
+            match reply.header.and_then(|header| header.error) {
+                Some(error) => Err(Failure::Permanent(error.message)),
+                None => Ok(Timestamp(reply.safe_point)),
+            }
+        };
+        self.cluster.ask_driver(self.until, get).await
+    }
+
     /// Allows the cluster to remove the versions that no read at or above `safe_point` can see.
     pub(crate) async fn set_safe_point(&self, safe_point: Timestamp) -> Result<()> {
         let update = |mut driver: pd::pd_client::PdClient<_>, header| async move {

@@ -1,7 +1,8 @@
 //! Commits a transaction: in one phase if one request can carry it, otherwise in two (Percolator paper, section 2.2, Figure 6).
 //!
 //! If the reply to the deciding request is lost, the client asks for the status of the primary key, and lets the store roll the transaction
-//! back unless it is committed. The outcome is therefore unknown only if the cluster stays unreachable.
+//! back unless it is committed. The outcome is therefore unknown only if the cluster stays unreachable, or if garbage collection
+//! has passed the transaction.
 
 use std::time::Duration;
 
@@ -235,12 +236,21 @@ impl Commit {
         };
         match status.await {
             Ok(status) if status.commit_version != 0 => Ok(Outcome::Committed),
-            Ok(status) if is_rolled_back(&status) => Ok(Outcome::Aborted),
+            Ok(status) if is_rolled_back(&status) && self.is_above_safe_point().await => {
+                Ok(Outcome::Aborted)
+            }
             _ => Err(Error::Undetermined {
                 address: self.session.cluster.address().to_string(),
                 cause,
             }),
         }
+    }
+
+    /// Returns true if garbage collection cannot have removed a commit record of this transaction. Without its record, a committed
+    /// transaction looks like one that never wrote.
+    async fn is_above_safe_point(&self) -> bool {
+        let safe_point = self.extended().safe_point().await;
+        safe_point.is_ok_and(|safe_point| safe_point <= self.start)
     }
 }
 
