@@ -8,7 +8,9 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::SystemTime;
 
 use storage::{Direction, KeyRange, Reader};
-use test_support::{DEADLINE, FakeClock, Process, call, connect, free_ports, leader, skip, until};
+use test_support::{
+    DEADLINE, FakeClock, Process, call, connect, free_ports, leader, memory_bytes, skip, until,
+};
 use wire::{Client, Reply};
 
 use crate::support::Cluster;
@@ -189,6 +191,26 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
     assert!(matches!(replies[1], Reply::Array(_)));
     assert!(matches!(&replies[400], Reply::Error(text) if text.contains("ask for less")));
     assert_eq!(replies[401], Reply::Integer(2));
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn replies_that_wait_for_their_connections_count_towards_the_budget() {
+    let cluster = cluster(1);
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--max-client-memory-mib=64");
+    let server = Process::start(command).unwrap();
+    let mut clients = Vec::from_iter((0..100).map(|_| connect(port)));
+    pipeline(&mut clients[0], &["SETRANGE large 7000000 x"]).unwrap();
+    let request = ["MGET", "large", "large", "large", "large"].map(str::as_bytes);
+    for client in &mut clients {
+        client.send(&request).unwrap();
+    }
+    // The server closes most of the connections.
+    clients.iter_mut().for_each(|client| drop(client.receive()));
+    let peak = memory_bytes(server.id(), "VmHWM");
+    assert!(peak < 500 << 20, "{peak}");
 }
 
 #[test]

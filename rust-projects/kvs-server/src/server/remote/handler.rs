@@ -218,7 +218,7 @@ impl RemoteHandler {
         for database in databases {
             let run = async |args: Vec<Bytes>| {
                 let tasks = [Arc::new(Task::single(database, args))];
-                queues::submit(&self.server, self.client.id(), &tasks)
+                queues::submit(&self.server, &self.client, &tasks)
                     .await?
                     .pop()
             };
@@ -265,7 +265,7 @@ impl RemoteHandler {
         let (tasks, began) = (self.next_tasks(), coarse_time());
         let mut results = Vec::new().into_iter();
         if let Some(first) = tasks.first() {
-            results = queues::submit(&self.server, self.client.id(), &tasks)
+            results = queues::submit(&self.server, &self.client, &tasks)
                 .await?
                 .into_iter();
             let args = first.requests.first().map_or(&[][..], Vec::as_slice);

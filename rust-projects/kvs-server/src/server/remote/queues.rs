@@ -8,6 +8,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use resp_server::{Client, Memory};
+use tokio::runtime::Handle;
 use tokio::sync::oneshot;
 
 use super::Server;
@@ -30,8 +32,21 @@ struct QueueId {
 struct Job {
     /// The connection owns the tasks. If the server closes it, their memory is freed, and they are not executed.
     tasks: Vec<Weak<Task>>,
+    client: Weak<Client>,
     queued_at: Instant,
     results: oneshot::Sender<Vec<Done>>,
+}
+
+impl Job {
+    fn finish(self, results: Vec<Done>) {
+        // Count the replies at once: the queue may compute replies for many clients before their connections take them.
+        if let Some(client) = self.client.upgrade() {
+            let bytes = results.iter().map(|done| done.reply.memory_bytes()).sum();
+            client.set_memory(Memory::Replies, bytes);
+        }
+        // Sending fails if the client has gone.
+        drop(self.results.send(results));
+    }
 }
 
 /// The queues that have a transaction in progress, with their waiting jobs.
@@ -80,10 +95,10 @@ fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
 /// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their results; `None` if the transaction has panicked.
 pub(super) async fn submit(
     server: &Arc<Server>,
-    client: u64,
+    client: &Arc<Client>,
     tasks: &[Arc<Task>],
 ) -> Option<Vec<Done>> {
-    let id = queue_of(server, client, &tasks[0]);
+    let id = queue_of(server, client.id(), &tasks[0]);
     let (results, receiver) = oneshot::channel();
     {
         let mut queues = server.queues.lock();
@@ -94,6 +109,7 @@ pub(super) async fn submit(
         });
         queue.push_back(Job {
             tasks: tasks.iter().map(Arc::downgrade).collect(),
+            client: Arc::downgrade(client),
             queued_at: Instant::now(),
             results,
         });
@@ -121,6 +137,9 @@ fn serve(server: &Server, id: QueueId) {
         if jobs.is_empty() {
             return;
         }
+        if let Some(client) = jobs.iter().find_map(|job| job.client.upgrade()) {
+            Handle::current().block_on(client.wait_for_memory());
+        }
         let tasks = tasks_of(&mut jobs);
         if tasks.is_empty() {
             continue;
@@ -133,11 +152,10 @@ fn serve(server: &Server, id: QueueId) {
         for job in jobs {
             match results.len() {
                 0 => postponed.push(job),
-                // Sending fails if the client has gone.
-                _ => drop(
-                    job.results
-                        .send(results.by_ref().take(job.tasks.len()).collect()),
-                ),
+                _ => {
+                    let own = results.by_ref().take(job.tasks.len()).collect();
+                    job.finish(own);
+                }
             }
         }
         if let Some(queue) = server.queues.lock().get_mut(&id) {
@@ -163,6 +181,7 @@ mod tests {
         };
         let job = |task: &Arc<Task>| Job {
             tasks: vec![Arc::downgrade(task)],
+            client: Weak::new(),
             queued_at: Instant::now(),
             results: oneshot::channel().0,
         };
