@@ -189,7 +189,7 @@ impl Replica {
         if (std::mem::take(&mut self.disks.has_refused) || self.disks.apply_again.is_some())
             && let Some(to) = self.leader_with_more_room()
         {
-            // If the transfer fails, the next refused write starts another one.
+            // If the transfer fails, a later measurement starts another one.
             let _ = self.propose(Input::Transfer(to))?;
         }
         if self.is_stalled() {

@@ -70,6 +70,7 @@ impl PartialDir {
         let created = fs::DirBuilder::new().mode(0o700).create(&path);
         created.map_err(|source| Error::io("create", &path, source))?;
         let partial = Self { path, target, lock };
+        // This also turns off copy-on-write for the new files.
         RealFs.create_own_dir(&partial.path)?;
         Ok(partial)
     }

@@ -254,7 +254,7 @@ mod tests {
     #[test]
     fn saved_file_starts_another_run_but_an_output_does_not() {
         let files = |log: u32, code: u32| {
-            let versions = [("log", log), ("code", code), ("generated.ts", 0)];
+            let versions = [("log", log), ("code", code)];
             Texts::from(versions.map(|(name, version)| (name.into(), version.to_string())))
         };
         let states =

@@ -79,10 +79,11 @@ pub(super) fn solve(r1cs: &[u8], valid: &[u8], inputs: &[(usize, Element)]) -> O
         let (wire, value) = if let Some(constraint) = pending.pop() {
             match solve_constraint(constraint, &values) {
                 Some((wire, Some(value))) => (wire, value),
-                other => {
-                    undetermined.extend(other.map(|(wire, _)| wire));
+                Some((wire, None)) => {
+                    undetermined.push(wire);
                     continue;
                 }
+                None => continue,
             }
         } else if let Some(wire) = undetermined.pop() {
             let old = &valid[place.start + wire * NUMBER..][..NUMBER];
