@@ -93,18 +93,19 @@ impl Changes {
     ///
     /// A file that changes during three runs in a row is an output, unless it is source code.
     fn need_another_run(&mut self, before: &Texts, after: &Texts) -> bool {
-        let changed = after.iter().filter(|&(path, text)| {
-            // This tool writes lesson.toml.
-            before.get(path) != Some(text) && !path.ends_with("lesson.toml")
-        });
-        let runs = |path| self.0.get(path).map_or(1, |runs| runs + 1);
-        self.0 = changed
-            .map(|(path, _)| (path.clone(), runs(path)))
-            .collect();
         let is_code = |path: &Path| {
             path.extension()
                 .is_some_and(|it| CODE.iter().any(|code| it == *code))
         };
+        let has_changed = |path: &&PathBuf| match (before.get(*path), after.get(*path)) {
+            // This tool writes lesson.toml.
+            (Some(old), Some(new)) => old != new && !path.ends_with("lesson.toml"),
+            // A build may create or delete a log with another name in each run.
+            _ => is_code(path),
+        };
+        let changed = before.keys().chain(after.keys()).filter(has_changed);
+        let runs = |path| self.0.get(path).map_or(1, |runs| runs + 1);
+        self.0 = changed.map(|path| (path.clone(), runs(path))).collect();
         self.0.iter().any(|(path, &runs)| runs < 3 || is_code(path))
     }
 }
@@ -250,6 +251,21 @@ fn texts(sources: &Sources) -> Texts {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn created_or_deleted_file_starts_another_run_only_if_it_is_code() {
+        for (name, is_code) in [("store.py", true), ("build-1.log", false)] {
+            let (without, with) = (Texts::new(), Texts::from([(name.into(), String::new())]));
+            assert_eq!(
+                Changes::default().need_another_run(&without, &with),
+                is_code
+            );
+            assert_eq!(
+                Changes::default().need_another_run(&with, &without),
+                is_code
+            );
+        }
+    }
 
     #[test]
     fn saved_file_starts_another_run_but_an_output_does_not() {

@@ -52,12 +52,15 @@ impl Circuit {
             directory: trial.directory.clone(),
             program: trial.program.clone(),
         };
-        match path.extension().filter(|_| path.is_file()) {
+        match path
+            .extension()
+            .filter(|_| path.is_absolute() && path.is_file())
+        {
             Some(extension) if extension == "r1cs" => circuit.read_circom(&path)?,
             Some(extension) if extension == "json" => circuit.read_noir()?,
             _ => {
                 return Err(Stop::CannotTest(format!(
-                    "{} is not a compiled circuit; set `program` in lesson.toml to the .r1cs file of circom, or to the .json file of Noir",
+                    "{} is not a compiled circuit; set `program` in lesson.toml to the .r1cs file of circom, or to the .json file of Noir, with a slash as in ./circuit.r1cs",
                     circuit.file
                 )));
             }
