@@ -80,7 +80,8 @@ def bank():
             continue
         transaction.commit()
         assert sum(balances) == 0 and any(balances), balances
-        return
+        # A thread of the client can crash the interpreter while it shuts down.
+        os._exit(0)
     raise AssertionError("the accounts stay locked")
 
 

@@ -122,7 +122,8 @@ fn run_python(test: &str, package: &str) {
         .unwrap();
     assert!(
         output.status.success(),
-        "{}{}",
+        "{}\n{}{}",
+        output.status,
         test_support::stdout(&output),
         test_support::stderr(&output)
     );
