@@ -1,0 +1,44 @@
+//! The log in memory.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::fields::number;
+
+pub struct Log {
+    /// The entries by index. Entry 0 has no command: it only gives entry 1 a predecessor.
+    pub entries: BTreeMap<u64, Value>,
+}
+
+impl Default for Log {
+    fn default() -> Self {
+        let entries = BTreeMap::from([(0, json!({"term": 0}))]);
+        Self { entries }
+    }
+}
+
+impl Log {
+    pub fn last(&self) -> u64 {
+        *self.entries.keys().next_back().expect("an entry exists")
+    }
+
+    pub fn term(&self, index: u64) -> u64 {
+        number(&self.entries[&index]["term"])
+    }
+
+    pub fn has(&self, index: u64, term: u64) -> bool {
+        self.entries.contains_key(&index) && self.term(index) == term
+    }
+
+    pub fn append(&mut self, entry: Value) {
+        self.entries.insert(self.last() + 1, entry);
+    }
+
+    /// Removes the entries after `last`.
+    pub fn truncate(&mut self, last: u64) {
+        while self.last() > last {
+            self.entries.pop_last();
+        }
+    }
+}

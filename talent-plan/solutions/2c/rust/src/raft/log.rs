@@ -1,0 +1,59 @@
+//! The log in memory. It records its changes for the disk.
+
+use std::collections::BTreeMap;
+
+use serde_json::{Value, json};
+
+use crate::fields::number;
+
+pub struct Log {
+    /// The entries by index. Entry 0 has no command: it only gives entry 1 a predecessor.
+    pub entries: BTreeMap<u64, Value>,
+    /// The changes during the current event, for the field `write` of the answer.
+    pub writes: Value,
+}
+
+impl Default for Log {
+    fn default() -> Self {
+        let entries = BTreeMap::from([(0, json!({"term": 0}))]);
+        let writes = Value::Null;
+        Self { entries, writes }
+    }
+}
+
+impl Log {
+    pub fn last(&self) -> u64 {
+        *self.entries.keys().next_back().expect("an entry exists")
+    }
+
+    pub fn term(&self, index: u64) -> u64 {
+        number(&self.entries[&index]["term"])
+    }
+
+    pub fn has(&self, index: u64, term: u64) -> bool {
+        self.entries.contains_key(&index) && self.term(index) == term
+    }
+
+    pub fn append(&mut self, entry: Value) {
+        let index = self.last() + 1;
+        self.writes[key(index)] = entry.clone();
+        self.entries.insert(index, entry);
+    }
+
+    pub fn remove(&mut self, index: u64) {
+        self.writes[key(index)] = Value::Null;
+        self.entries.remove(&index);
+    }
+
+    /// Removes the entries after `last`.
+    pub fn truncate(&mut self, last: u64) {
+        while self.last() > last {
+            self.remove(self.last());
+        }
+    }
+}
+
+/// Returns the key of an entry on the disk.
+pub fn key(index: u64) -> String {
+    format!("entry {index}")
+}
