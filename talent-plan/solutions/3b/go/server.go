@@ -1,0 +1,4 @@
+package main
+
+// Server is the type that main runs in lab 3B.
+type Server = CompactingStore
