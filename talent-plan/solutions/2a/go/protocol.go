@@ -55,9 +55,9 @@ type Message struct {
 	MatchIndex   int     `json:"matchIndex"`
 
 	// Lab 2D
-	LastIncludedIndex int  `json:"lastIncludedIndex"`
-	LastIncludedTerm  int  `json:"lastIncludedTerm"`
-	Data              JSON `json:"data"`
+	LastIncludedIndex int  `json:"lastIncludedIndex,omitempty"`
+	LastIncludedTerm  int  `json:"lastIncludedTerm,omitempty"`
+	Data              JSON `json:"data,omitempty"`
 }
 
 type Send struct {
