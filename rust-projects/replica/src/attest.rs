@@ -38,7 +38,7 @@ pub enum AttestRequest {
     Register(Address),
     /// Says that the sending server cannot read its registered key.
     KeyLost,
-    /// Adds the sending server's signature to the handover from the committee with this epoch.
+    /// Adds the sending server's signature to the handover from the committee with this epoch. An invalid signature is ignored.
     Approve(u64, Signature),
 }
 
@@ -84,6 +84,8 @@ impl AttestRequest {
 pub struct Attestation {
     /// The servers sign claims about the keys that begin with these bytes. `None` while attestation is off.
     pub prefix: Option<Bytes>,
+    /// The id of the cluster, which each signature covers.
+    pub cluster: u128,
     /// The address of the key of each server that has registered one.
     pub signers: BTreeMap<NodeId, Address>,
     /// The servers that cannot read their registered keys.
@@ -143,6 +145,7 @@ impl Attestation {
             && epoch == self.committee.epoch
             && self.committee.members.contains(signer)
             && handover.signatures.iter().all(|(other, _)| other != signer)
+            && signature.signer(self.cluster, &handover.message(&self.committee)) == Some(*signer)
         {
             handover.signatures.push((*signer, signature));
         }
@@ -199,6 +202,7 @@ impl Attestation {
     fn encode(&self) -> Vec<u8> {
         let mut out = Vec::new();
         put_optional_bytes(&mut out, self.prefix.as_deref());
+        out.put_u128_le(self.cluster);
         put_len(&mut out, self.signers.len());
         for (&node, address) in &self.signers {
             out.put_u64_le(node);
@@ -224,6 +228,7 @@ impl Attestation {
         let mut decoder = Decoder(bytes);
         let state = Self {
             prefix: decoder.optional_bytes()?,
+            cluster: decoder.u128()?,
             signers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, it.array()?)))?),
             lost_keys: BTreeSet::from_iter(decoder.many(Decoder::u64)?),
             committee: Committee {
@@ -292,11 +297,14 @@ impl Machine {
     pub(crate) fn set_prefix(
         &mut self,
         prefix: Option<Bytes>,
+        cluster: u128,
         members: Configuration,
         batch: &mut Batch,
     ) {
         self.own.configuration = members;
-        self.change_attestation(batch, |state| state.prefix = prefix);
+        self.change_attestation(batch, |state| {
+            (state.prefix, state.cluster) = (prefix, cluster)
+        });
     }
 
     /// Applies `change` to the state of attestation, and lets the committee follow the voters.

@@ -425,7 +425,9 @@ impl Machine {
                 }
             }
             Body::Check { at, noted } => self.check_hash(entry.id.index, at, noted)?,
-            Body::Attest(prefix, members) => self.set_prefix(prefix, members, batch),
+            Body::Attest(prefix, cluster, members) => {
+                self.set_prefix(prefix, cluster, members, batch)
+            }
             Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {

@@ -29,8 +29,9 @@ pub enum Order {
     Remove(NodeId),
     /// Transfers leadership to this voter, or to the most suitable one if `None`.
     Transfer(Option<NodeId>),
-    /// Lets the servers sign the values of the keys with this prefix for light clients. With `None`, they sign nothing.
-    Attest(Option<Bytes>),
+    /// Lets the servers sign the values of the keys with this prefix for light clients. With `None`, they sign nothing. The number is
+    /// the id of the cluster, which each signature covers.
+    Attest(Option<Bytes>, u128),
 }
 
 /// The reason why an operator's command was refused. A refused command has no effect.
@@ -183,7 +184,7 @@ impl Replica {
         let change = match order {
             Order::Add(node, member) => return self.add(client, node, member),
             Order::Transfer(to) => return self.hand_over(client, to),
-            Order::Attest(prefix) => return self.set_attestation(client, prefix),
+            Order::Attest(prefix, cluster) => return self.set_attestation(client, prefix, cluster),
             Order::Promote(node) => Change::Promote(node),
             Order::Remove(node) => Change::Remove(node),
         };
@@ -196,6 +197,7 @@ impl Replica {
         &mut self,
         client: Client,
         prefix: Option<Bytes>,
+        cluster: u128,
     ) -> Result<(), MachineError> {
         // An upgrade that this leader has proposed in its current term is in the log before the new entry.
         let is_upgrading = self.proposed_version.0 == self.core.hard_state().term;
@@ -204,7 +206,7 @@ impl Replica {
             return Ok(());
         }
         let members = self.core.configuration().1.clone();
-        match self.propose_records(vec![Body::Attest(prefix, members)])? {
+        match self.propose_records(vec![Body::Attest(prefix, cluster, members)])? {
             Ok(id) => self.wait_for(client, Goal::Applied(id), self.settings.give_up),
             Err(why) => self.refuse(client, why),
         }

@@ -68,9 +68,9 @@ pub(crate) enum Body {
     Executed(RequestId, Executed),
     /// Raises the cluster version.
     Upgrade(Version),
-    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The committee depends on the members, so the entry
-    /// repeats them: a server that joins later does not find the initial members in the log.
-    Attest(Option<Bytes>, Configuration),
+    /// Turns attestation on for the keys with this prefix, or off. Since version 0.2. The entry also contains the cluster's id and the
+    /// members: the committee depends on both, and a server that joins later finds neither in the log.
+    Attest(Option<Bytes>, u128, Configuration),
 }
 
 const ADVANCE: u8 = 0;
@@ -130,9 +130,10 @@ impl Record {
                 }
             }
             Body::Upgrade(version) => out.extend([UPGRADE, version_byte(*version)]),
-            Body::Attest(prefix, members) => {
+            Body::Attest(prefix, cluster, members) => {
                 out.put_u8(ATTEST);
                 put_optional_bytes(&mut out, prefix.as_deref());
+                out.put_u128_le(*cluster);
                 put_configuration(&mut out, members);
             }
         }
@@ -158,7 +159,11 @@ impl Record {
                 victims: decoder.many(Decoder::bytes)?,
             }),
             UPGRADE => Body::Upgrade(decode_version(decoder.u8()?)?),
-            ATTEST => Body::Attest(decoder.optional_bytes()?, configuration(&mut decoder)?),
+            ATTEST => Body::Attest(
+                decoder.optional_bytes()?,
+                decoder.u128()?,
+                configuration(&mut decoder)?,
+            ),
             _ => return Err(Malformed),
         };
         decoder.end()?;
@@ -341,8 +346,11 @@ mod tests {
         let argument = prop::collection::vec(any::<u8>(), 0..9).prop_map(Bytes::from);
         let command = prop::collection::vec(argument.clone(), 0..4);
         prop_oneof![
-            prop::option::of(argument)
-                .prop_map(|prefix| Body::Attest(prefix, Configuration::of_voters([1, 2]))),
+            prop::option::of(argument).prop_map(|prefix| Body::Attest(
+                prefix,
+                7,
+                Configuration::of_voters([1, 2])
+            )),
             Just(Body::Advance),
             (command.clone(), any::<bool>())
                 .prop_map(|(victims, is_full)| Body::Evict(Eviction { victims, is_full })),

@@ -57,7 +57,10 @@ impl AdminService {
                     "the prefix may have at most {MAX_PREFIX_BYTES} bytes"
                 )));
             }
-            Pb::Attest(attest) => Order::Attest(attest.prefix.map(|prefix| prefix.to_vec().into())),
+            Pb::Attest(attest) => Order::Attest(
+                attest.prefix.map(|prefix| prefix.to_vec().into()),
+                self.shared.look().identity.cluster.unwrap_or(0),
+            ),
             Pb::Add(add) => {
                 let name = self.shared.look().identity.name.clone();
                 if !add.name.is_empty() && add.name != name {

@@ -1,9 +1,9 @@
-//! Tests of attestation. The signatures are arbitrary bytes, because only light clients check them.
+//! Tests of attestation.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use attestation::{Claim, Signature};
+use attestation::{Claim, SigningKey};
 use raft::{Configuration, NodeId};
 use replica::{
     ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation, MAX_ATTESTED_BYTES, Machine,
@@ -15,13 +15,19 @@ use wire::Reply;
 use super::{founded_by, member, settings, start};
 use crate::support::Cluster;
 
-fn addresses(nodes: impl IntoIterator<Item = u8>) -> BTreeSet<attestation::Address> {
-    nodes.into_iter().map(|node| [node; 20]).collect()
+const CLUSTER_ID: u128 = 7;
+
+fn key(node: NodeId) -> SigningKey {
+    SigningKey::derive(&node.to_le_bytes())
+}
+
+fn addresses(nodes: impl IntoIterator<Item = NodeId>) -> BTreeSet<attestation::Address> {
+    nodes.into_iter().map(|node| key(node).address()).collect()
 }
 
 fn attesting(nodes: NodeId) -> Cluster {
     let mut cluster = founded_by(nodes);
-    cluster.obey(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=nodes).for_each(|node| cluster.register(node));
     cluster
 }
@@ -44,18 +50,22 @@ impl Cluster {
 
     fn register(&mut self, node: NodeId) {
         assert_eq!(
-            self.attest(node, &AttestRequest::Register([node as u8; 20])),
+            self.attest(node, &AttestRequest::Register(key(node).address())),
             Reply::OK
         );
     }
 
     fn approve(&mut self, epoch: u64, nodes: impl IntoIterator<Item = NodeId>) {
         for node in nodes {
-            self.attest(
-                node,
-                &AttestRequest::Approve(epoch, Signature([node as u8; 64])),
-            );
+            let signature = key(node).sign(CLUSTER_ID, &self.handover_message());
+            self.attest(node, &AttestRequest::Approve(epoch, signature));
         }
+    }
+
+    fn handover_message(&self) -> attestation::Hash {
+        let state = self.attestation();
+        let handover = state.pending.as_ref().expect("a pending handover");
+        handover.message(&state.committee)
     }
 
     fn add_voter(&mut self, node: NodeId) {
@@ -102,7 +112,7 @@ fn only_short_values_under_the_prefix_are_attested() {
         cluster.pass(100);
         assert_eq!(cluster.claim("a/1").is_ok(), fits);
     }
-    cluster.obey(Order::Attest(None));
+    cluster.obey(Order::Attest(None, CLUSTER_ID));
     assert_eq!(cluster.claim("a/2"), Err(Reply::error(ATTESTATION_IS_OFF)));
 }
 
@@ -135,11 +145,29 @@ fn handover_needs_a_quorum_of_the_old_committee_and_never_changes() {
 }
 
 #[test]
+fn invalid_signatures_do_not_count_for_a_handover() {
+    let mut cluster = attesting(3);
+    cluster.add_voter(4);
+    cluster.approve(1, [1, 2]);
+    let message = cluster.handover_message();
+    for signature in [
+        key(2).sign(CLUSTER_ID, &message),
+        key(3).sign(CLUSTER_ID + 1, &message),
+        key(3).sign(CLUSTER_ID, &[0; 32]),
+    ] {
+        cluster.attest(3, &AttestRequest::Approve(1, signature));
+        assert_eq!(cluster.attestation().committee.epoch, 1);
+    }
+    cluster.approve(1, [3]);
+    assert_eq!(cluster.attestation().committee.epoch, 2);
+}
+
+#[test]
 fn new_server_gets_the_same_committee_from_the_whole_log() {
     let keep_log =
         |settings: &mut replica::Settings| settings.member = Some(member(settings.raft.id));
     let mut cluster = Cluster::of(3, 1..=3, keep_log);
-    cluster.obey(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
     (1..=3).for_each(|node| cluster.register(node));
     cluster.add_voter(4);
     assert_eq!(cluster.snapshots, 0);
@@ -180,13 +208,13 @@ fn voters_that_cannot_sign_do_not_count_for_a_removal() {
 fn committee_continues_after_a_pause_unless_it_has_lost_its_quorum() {
     let mut cluster = attesting(3);
     let before = cluster.attestation();
-    cluster.obey(Order::Attest(None));
-    cluster.obey(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(None, CLUSTER_ID));
+    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
     assert_eq!(cluster.attestation(), before);
 
-    cluster.obey(Order::Attest(None));
+    cluster.obey(Order::Attest(None, CLUSTER_ID));
     cluster.obey(Order::Remove(cluster.follower()));
-    cluster.obey(Order::Attest(Some("a/".into())));
+    cluster.obey(Order::Attest(Some("a/".into()), CLUSTER_ID));
     let state = cluster.attestation();
     assert_eq!(
         (state.committee.epoch, state.committee.members.len()),
