@@ -88,7 +88,8 @@ impl Story<'_> {
         shown.tell("With the data on the chain:");
         shown.tell(format!("  Ann and Ben deposit 5 ether each. Ben sends {PAYMENT} to Ann, and the operator proves it."));
         let ledger = self.ledger()?;
-        user::send(self.devnet, &ledger, &self.ben, (1, PAYMENT), false)?;
+        let ann = user::Receiver::Owner(self.ann.owner());
+        user::send(self.devnet, &ledger, &self.ben, (ann, PAYMENT), false)?;
         let (ledger, batch, timed) = self.prove_next()?;
         let mut changed = batch.clone();
         changed.steps[0].operation.amount *= 2;

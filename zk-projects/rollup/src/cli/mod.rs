@@ -31,8 +31,9 @@ use crate::operator::Store;
 const EXAMPLES: &str = "\
 Examples:
   zk-prove rollup open
-  zk-prove rollup deposit --wallet ann.wallet 5         # Ann gets account 1
-  zk-prove rollup send --wallet ann.wallet --to 2 1.5
+  zk-prove rollup deposit --wallet ann.wallet 5
+  zk-prove rollup address --wallet ben.wallet           # Ben gives this address to Ann
+  zk-prove rollup send --wallet ann.wallet --to ADDRESS 1.5
   zk-prove rollup run                                   # the operator
   zk-prove rollup show
   zk-prove rollup exit --wallet ann.wallet              # works without the operator, too
@@ -65,6 +66,13 @@ enum Command {
         /// Amount in ether, at least 0.01
         amount: Ether,
     },
+    /// Print the address to which others can send ether
+    #[command(after_help = EXAMPLES)]
+    Address {
+        /// File with the user's seed
+        #[arg(long, value_name = "FILE")]
+        wallet: PathBuf,
+    },
     /// Sign a transfer, and give it to the operator. All transfers are public
     #[command(after_help = EXAMPLES)]
     Send {
@@ -73,16 +81,16 @@ enum Command {
         /// File with the sender's seed
         #[arg(long, value_name = "FILE")]
         wallet: PathBuf,
-        /// Number of the receiver's account. With 0, the amount leaves the rollup, and `withdraw` collects it
-        #[arg(long, value_name = "ACCOUNT", env = "ZK_PROVE_TO_ACCOUNT")]
-        to: u16,
+        /// The receiver's address. With `outside`, the amount leaves the rollup, and `withdraw` collects it
+        #[arg(long, value_name = "ADDRESS", env = "ZK_PROVE_TO_ACCOUNT")]
+        to: user::Receiver,
         /// Amount in ether
         amount: Ether,
         /// Send although the same transfer is already waiting for a batch
         #[arg(long)]
         again: bool,
     },
-    /// Collect the ether that you have sent to account 0
+    /// Collect the ether that you have sent with `--to outside`
     #[command(after_help = EXAMPLES)]
     Withdraw(UserArgs),
     /// Be the operator: prove and submit a batch whenever there is work
@@ -157,6 +165,9 @@ impl Application for App {
                     amount,
                 )?)
             }),
+            Command::Address { wallet } => {
+                Report::new(&user::OwnAddress::of(&read_secret(&wallet)?))
+            }
             Command::Send {
                 place,
                 wallet,

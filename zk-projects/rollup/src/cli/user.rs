@@ -1,9 +1,10 @@
 //! The commands of a user.
 
 use std::fmt;
+use std::str::FromStr;
 
-use alloy_primitives::U256;
-use devnet::{Devnet, Error, OPERATOR, Result};
+use alloy_primitives::{Address, U256};
+use devnet::{Devnet, Error, OPERATOR, Result, parse_address};
 use serde::Serialize;
 use smart_contracts::abi::Rollup::{self, Request};
 
@@ -19,13 +20,70 @@ const MAX_PENDING: usize = 16;
 
 /// Returns the wallet's account, and the request that opens it.
 pub(super) fn account<'l>(ledger: &'l Ledger, wallet: &Wallet) -> Result<(u16, &'l Request)> {
-    let owner = wallet.owner();
-    let found = ledger
-        .openings()
-        .find(|(_, request)| request.sender == owner);
-    found.ok_or_else(|| {
+    account_of(ledger, wallet.owner()).ok_or_else(|| {
         Error::new("this wallet has no account in the rollup: run `zk-prove rollup deposit` first")
     })
+}
+
+fn account_of(ledger: &Ledger, owner: Address) -> Option<(u16, &Request)> {
+    ledger
+        .openings()
+        .find(|(_, request)| request.sender == owner)
+}
+
+/// The receiver of a transfer. Users do not name an account by its number, because a wrong digit would pay a stranger.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Receiver {
+    /// The account that this address has opened.
+    Owner(Address),
+    /// Account 0.
+    Outside,
+}
+
+impl FromStr for Receiver {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> std::result::Result<Self, Self::Err> {
+        match text {
+            "outside" => Ok(Self::Outside),
+            _ if text.starts_with("0x") => parse_address(text).map(Self::Owner),
+            _ => Err(
+                "expected `outside`, or the address that `zk-prove rollup address` prints for the receiver",
+            ),
+        }
+    }
+}
+
+impl Receiver {
+    fn account(self, ledger: &Ledger) -> Result<u16> {
+        let Self::Owner(owner) = self else {
+            return Ok(0);
+        };
+        let missing = || {
+            Error::new(format_args!(
+                "{owner} has no account in the rollup: check the address, or ask the receiver to deposit first"
+            ))
+        };
+        Ok(account_of(ledger, owner).ok_or_else(missing)?.0)
+    }
+}
+
+#[derive(Serialize)]
+pub(super) struct OwnAddress {
+    address: Address,
+}
+
+impl OwnAddress {
+    pub(super) fn of(wallet: &Wallet) -> Self {
+        let address = wallet.owner();
+        Self { address }
+    }
+}
+
+impl fmt::Display for OwnAddress {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        writeln!(out, "{}", self.address)
+    }
 }
 
 #[derive(Serialize)]
@@ -110,12 +168,12 @@ pub(super) fn send(
     devnet: &mut Devnet,
     ledger: &Ledger,
     wallet: &Wallet,
-    (to, amount): (u16, Ether),
+    (receiver, amount): (Receiver, Ether),
     again: bool,
 ) -> Result<Sent> {
     refuse_frozen(ledger)?;
     let (from, store) = (account(ledger, wallet)?.0, store(devnet, ledger)?);
-    let plan = store.plan(ledger)?;
+    let (to, plan) = (receiver.account(ledger)?, store.plan(ledger)?);
     let sender = check_transfer(ledger, &plan, [from, to], amount, again)
         .map_err(|problem| Error::new(format_args!("{problem}. Nothing was sent")))?;
     let transfer = wallet.sign([from, to], amount.0, sender.nonce, ledger.domain);
@@ -156,7 +214,7 @@ fn check_transfer(
         "too many of your transfers are waiting: try again after the operator's next batch"
             .to_owned()
     } else if plan.state.accounts().get(to).is_err() {
-        format!("account {to} does not exist, or no batch contains its first deposit yet")
+        "no batch contains the receiver's first deposit yet: try again after the operator's next batch".to_owned()
     } else if amount.0 > free.0 {
         format!(
             "after your waiting transfers, you can send at most {free} ether. Transfers to you count when a batch contains them"
@@ -182,7 +240,7 @@ impl fmt::Display for Withdrawn {
         match self.paid.0 {
             0 => writeln!(
                 out,
-                "Nothing is ready: no batch contains a new transfer from you to account 0. To take out everything, run `zk-prove rollup exit`."
+                "Nothing is ready: no batch contains a new transfer from you with `--to outside`. To take out everything, run `zk-prove rollup exit`."
             ),
             _ => writeln!(out, "The contract has paid you {} ether.", self.paid),
         }
