@@ -63,6 +63,8 @@ pub struct Stats {
     pub bytes: u64,
     /// Approximate size of the entries that are not purged, in bytes.
     pub live_bytes: u64,
+    /// Number of bytes that can be written before the log needs its next segment.
+    pub unused_bytes: u64,
     /// Number of groups in the log.
     pub groups: usize,
 }
@@ -196,6 +198,11 @@ impl RaftLog {
             segments: self.closed.len() + 1,
             bytes: closed + self.active.position,
             live_bytes: runs.map(|run| run.bytes).sum(),
+            unused_bytes: self
+                .directory
+                .options
+                .segment_bytes
+                .saturating_sub(self.active.position),
             groups: self.groups.len(),
         }
     }

@@ -19,6 +19,8 @@ use storage::kvs::{LogEngine, Options, Purpose, Reserve, is_engine_file};
 /// Number of bytes of the reserve that a write to the log must leave free, so that a deletion can follow it. Writes of at most this size
 /// may use these bytes.
 const LAST_RESERVE_BYTES: u64 = 256 << 10;
+/// If the disk has no free inodes, deletions leave this many bytes of the current files for the log entries that reads wait for.
+const KEPT_FILE_BYTES: u64 = 128 << 10;
 
 /// The engines of a data directory.
 #[derive(Debug, Clone)]
@@ -154,8 +156,8 @@ impl StateDirs {
         self.0.places().live.1.as_ref().ok()?.damage()
     }
 
-    /// Adapts the reserve to the amount of data, and measures the disk space. `log_bytes` is the size of the log's files.
-    pub(crate) fn measure(&self, log_bytes: u64) -> Space {
+    /// Adapts the reserve to the amount of data, and measures the disk space.
+    pub(crate) fn measure(&self, log: raft_log::Stats) -> Space {
         let Inner {
             dir,
             options,
@@ -163,24 +165,28 @@ impl StateDirs {
             ..
         } = &*self.0;
         let engine = self.0.places().live.1.clone();
-        let data_bytes = engine
-            .as_ref()
-            .map_or(0, |engine| engine.stats().live_bytes);
+        let (data_bytes, unused_bytes) = engine.as_ref().map_or((0, 0), |engine| {
+            (engine.stats().live_bytes, engine.unused_bytes())
+        });
         let available = match engine.and_then(|engine| engine.resize_reserve()) {
             Err(storage::Error::DiskFull { .. }) => 0,
             _ => options.files.space(dir).available,
         };
-        // The reserve cannot pay for a new file. A deletion that needs one would block all reads.
-        let reserved_for_deletions = match available == 0 && RealFs.lacks_inodes(dir) {
-            true => 0,
-            false => reserve.usable_bytes(Purpose::Deletion),
+        // The reserve cannot pay for a new file. A deletion that needs one would block all reads, so deletions must fit into the current files.
+        let max_deleted_bytes = match available == 0 && RealFs.lacks_inodes(dir) {
+            true => unused_bytes
+                .min(log.unused_bytes)
+                .saturating_sub(KEPT_FILE_BYTES),
+            false => u64::MAX,
         };
         Space {
             available,
             reserved: reserve.usable_bytes(Purpose::Essential),
-            reserved_for_deletions,
+            reserved_for_deletions: reserve
+                .usable_bytes(Purpose::Deletion)
+                .min(max_deleted_bytes),
             data_bytes,
-            log_bytes,
+            log_bytes: log.bytes,
         }
     }
 

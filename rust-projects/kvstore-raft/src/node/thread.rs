@@ -251,7 +251,7 @@ impl Node {
         if !self.measured.is_none_or(is_due) {
             return Ok(());
         }
-        let mut space = self.states.measure(self.log.stats().bytes);
+        let mut space = self.states.measure(self.log.stats());
         // Use the time after the measurement, so that slow measurements leave time for requests.
         self.measured = Some((self.started.elapsed(), applied));
         if !self.unwritten.is_empty() {

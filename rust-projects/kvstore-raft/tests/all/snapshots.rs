@@ -209,6 +209,26 @@ fn write_that_does_not_fit_into_the_log_blocks_no_others() {
 }
 
 #[test]
+fn keys_expire_and_can_be_deleted_on_a_disk_without_inodes() {
+    let place = place(1, 1);
+    let Ok(disk) = SmallDisk::mount(&place.data_dir(1), 64) else {
+        return test_support::skip("no small disk can be mounted");
+    };
+    let _node = start(&place, 1);
+    assert_eq!(place.ask(1, &["SET", "a", "1"]), Reply::OK);
+    assert_eq!(place.ask(1, &["SET", "b", "1", "EX", "2"]), Reply::OK);
+    disk.forbid_new_files().unwrap();
+    let mut client = connect(place.port(1));
+    until("writes are refused", || {
+        (call(&mut client, &["SET", "a", "2"]) != Reply::OK).then_some(())
+    });
+    assert_eq!(call(&mut client, &["DEL", "a"]), Reply::Integer(1));
+    until("the key has expired", || {
+        (call(&mut client, &["GET", "b"]) == Reply::Null).then_some(())
+    });
+}
+
+#[test]
 fn old_state_is_deleted_only_if_a_majority_has_the_data() {
     let place = place(3, 3);
     let Ok(_disk) = SmallDisk::mount(&place.data_dir(3), 32) else {

@@ -215,6 +215,13 @@ impl LogEngine {
         self.shared.fit_reserve()
     }
 
+    /// Returns the number of bytes that can be written before the engine needs a new file.
+    #[must_use]
+    pub fn unused_bytes(&self) -> u64 {
+        let (_, end) = self.shared.active_end();
+        self.shared.options.segment_bytes.saturating_sub(end)
+    }
+
     /// Writes the list of segments now. Otherwise the background work writes it.
     ///
     /// # Errors

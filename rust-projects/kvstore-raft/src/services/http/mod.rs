@@ -183,6 +183,7 @@ mod tests {
                 segments: 1,
                 bytes: 1000,
                 live_bytes: 100,
+                unused_bytes: 0,
                 groups: 1,
             },
             leader_silent: Duration::from_millis(silent_ms),
