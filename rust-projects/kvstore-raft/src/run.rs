@@ -11,7 +11,7 @@ use commands::Version;
 use raft::NodeId;
 use replica::{Settings, Stop};
 use tokio::net::TcpListener;
-use tokio::runtime::{Handle, Runtime};
+use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::task::JoinSet;
 use tonic::service::Routes;
 
@@ -42,6 +42,8 @@ use crate::services::{http, redis, tikv};
 /// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the first packet of a connection, and the
 /// client tries again only after a second.
 const BACKLOG: u32 = 4096;
+/// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, and a buffer that no memory budget counts yet.
+const MAX_BLOCKED_READS: usize = 48;
 /// Memory for the requests and replies of the metrics port.
 const MONITORING_MEMORY_BYTES: usize = 8 << 20;
 /// Number of days before the expiry of a certificate from which the node warns.
@@ -133,15 +135,16 @@ impl RunError {
 /// # Errors
 /// The operating system cannot provide the threads or file descriptors.
 pub fn runtime() -> io::Result<Runtime> {
-    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
-    runtime_with(processors.saturating_sub(1).max(1))
-}
-
-fn runtime_with(threads: usize) -> io::Result<Runtime> {
-    tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(threads)
+    let mut builder = Builder::new_multi_thread();
+    builder
+        .worker_threads(worker_threads())
         .enable_all()
         .build()
+}
+
+fn worker_threads() -> usize {
+    let processors = std::thread::available_parallelism().map_or(1, NonZero::get);
+    processors.saturating_sub(1).max(1)
 }
 
 /// A runtime for work that must not delay the messages between nodes, because it can keep threads busy for longer than an election timeout.
@@ -152,7 +155,12 @@ struct ClientRuntime {
 }
 
 impl ClientRuntime {
-    fn new(runtime: io::Result<Runtime>) -> Result<Self, RunError> {
+    fn new(worker_threads: usize) -> Result<Self, RunError> {
+        let runtime = Builder::new_multi_thread()
+            .worker_threads(worker_threads)
+            .max_blocking_threads(MAX_BLOCKED_READS)
+            .enable_all()
+            .build();
         let runtime =
             runtime.map_err(|error| RunError::Service(format!("cannot start threads: {error}")))?;
         Ok(Self {
@@ -191,7 +199,7 @@ pub async fn run(mut config: Config, stop: impl Future<Output = ()>) -> Result<(
         identity.cluster.is_none() && config.peers.is_empty() && config.join.is_none();
     let shared = view(&config, &identity, &authenticator);
     let (inbox, incoming) = NodeHandle::within(config.clients.client_memory_bytes());
-    let tikv = ClientRuntime::new(runtime())?;
+    let tikv = ClientRuntime::new(worker_threads())?;
     // The services are aborted when this set is dropped.
     let mut services = JoinSet::new();
     services.spawn(watch_certificates(&guard, &inbox));
@@ -368,7 +376,7 @@ fn serve_metrics(
     inbox: &NodeHandle,
     max_connections: usize,
 ) -> Result<impl Future<Output = ()> + use<>, RunError> {
-    let runtime = ClientRuntime::new(runtime_with(1))?;
+    let runtime = ClientRuntime::new(1)?;
     let gate = Gate {
         routes,
         authenticator: Authenticator::default(),
