@@ -77,6 +77,11 @@ impl Requests {
     /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
     fn add(&mut self, now: Instant) -> Result<()> {
         self.count += 1;
+        self.check(now)
+    }
+
+    /// Fails if the task is long, and has reached its deadline at the time `now`.
+    fn check(&self, now: Instant) -> Result<()> {
         if self.is_long() && self.deadline.is_some_and(|deadline| now >= deadline) {
             return Err(Error::TooSlow);
         }
@@ -158,6 +163,8 @@ impl Reader for TransactionReader<'_> {
             return Ok(None);
         }
         let (state, key) = (&mut *lock(&self.state), Bytes::copy_from_slice(key));
+        // An earlier fetch may have brought all values of a long task.
+        state.requests.check(Instant::now())?;
         if !state.cache.contains_key(&key) {
             if state.cached_bytes > MAX_CACHED_BYTES {
                 (state.cache, state.cached_bytes) = Default::default();

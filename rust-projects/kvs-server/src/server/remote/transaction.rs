@@ -24,6 +24,8 @@ const FULL_KEYS: usize = 1024;
 /// Time of the tasks that can be slow at which a transaction takes no further task. Other tasks do not count: they mostly wait for the
 /// cluster, and smaller transactions would make a slow cluster even slower.
 const FULL_TIME: Duration = Duration::from_millis(50);
+/// Time in the queue after which even a cheap task is refused. Thousands of cheap tasks together take long too.
+const MAX_CHEAP_WAIT: Duration = Duration::from_secs(8);
 
 thread_local! {
     static SCRIPTS: Interpreter = Interpreter::new(scripting::system_clock);
@@ -64,7 +66,8 @@ impl Task {
 
     /// Returns true if the task has waited too long, and would delay the following tasks further.
     fn is_refused(&self, waited: Duration) -> bool {
-        waited > MAX_WAIT && (self.can_be_slow() || self.heads().nth(CHEAP_REQUESTS).is_some())
+        let is_expensive = || self.can_be_slow() || self.heads().nth(CHEAP_REQUESTS).is_some();
+        waited > MAX_CHEAP_WAIT || (waited > MAX_WAIT && is_expensive())
     }
 
     /// Returns the engine keys of the heads that the task will probably read.
@@ -399,14 +402,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn late_task_is_refused_only_if_it_has_many_keys() {
+    fn task_with_many_keys_is_refused_earlier_than_a_cheap_task() {
         let exists = |keys| {
             let keys = std::iter::repeat_n("key".into(), keys);
             let args = ["EXISTS".into()].into_iter().chain(keys);
             Task::single(Database::default(), args.collect())
         };
         assert!(!exists(900).is_refused(MAX_WAIT));
-        assert!(exists(900).is_refused(2 * MAX_WAIT));
-        assert!(!exists(2).is_refused(2 * MAX_WAIT));
+        assert!(exists(900).is_refused(MAX_CHEAP_WAIT));
+        assert!(!exists(2).is_refused(MAX_CHEAP_WAIT));
+        assert!(exists(2).is_refused(2 * MAX_WAIT));
     }
 }
