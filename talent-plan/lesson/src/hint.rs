@@ -1,5 +1,7 @@
 //! Hints for a failure, in three levels.
 
+use std::path::PathBuf;
+
 use serde::{Deserialize, Serialize};
 
 use crate::{Error, course};
@@ -31,6 +33,15 @@ impl<Text: AsRef<str>> Hint<Text> {
             first + 1,
             function.join("\n")
         ))
+    }
+
+    /// Returns the directories with the solutions of the same lesson in other languages.
+    pub fn other_languages(&self) -> Result<Vec<PathBuf>, Error> {
+        let mut parts = self.solution.0.as_ref().split('/');
+        let directory = course::path("solutions")?.join(parts.next().unwrap_or_default());
+        let (shown, all) = (parts.next(), course::languages(&directory)?);
+        let others = all.iter().filter(|name| Some(name.as_str()) != shown);
+        Ok(others.map(|name| directory.join(name)).collect())
     }
 }
 

@@ -73,7 +73,12 @@ pub(crate) fn run(arguments: &Arguments) -> Result<ExitCode, Error> {
     match saved.level {
         1 => writeln!(stdout, "\nRun `lesson hint` again to see the idea.")?,
         2 => writeln!(stdout, "\nRun `lesson hint` again to see our solution.")?,
-        _ => writeln!(stdout, "\n3. Our solution: {}", saved.hint.code()?)?,
+        _ => {
+            writeln!(stdout, "\n3. Our solution: {}\n", saved.hint.code()?)?;
+            for directory in saved.hint.other_languages()? {
+                writeln!(stdout, "In another language: {}", directory.display())?;
+            }
+        }
     }
     Ok(ExitCode::SUCCESS)
 }

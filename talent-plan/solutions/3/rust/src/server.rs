@@ -32,7 +32,11 @@ fn serve(store: &mut Store, mut connection: &TcpStream) -> io::Result<()> {
             }
             Err(_) => return Ok(()),
         };
-        let reply = execute(store, &request)?;
+        let reply = execute(store, &request).unwrap_or_else(|error| {
+            // A failed write can leave an incomplete record. The next start removes it.
+            eprintln!("{error}");
+            std::process::exit(1)
+        });
         connection.write_all(reply.as_bytes())?;
     }
 }

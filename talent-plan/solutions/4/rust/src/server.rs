@@ -38,8 +38,14 @@ fn serve(store: &Mutex<Store>, mut connection: &TcpStream) -> io::Result<()> {
             }
             Err(_) => return Ok(()),
         };
-        // The lock is released at the end of this statement.
-        let reply = execute(&mut store.lock().expect("no command panics"), &request)?;
+        let mut store = store.lock().expect("no command panics");
+        let reply = execute(&mut store, &request).unwrap_or_else(|error| {
+            // A failed write can leave an incomplete record. The next start removes it.
+            eprintln!("{error}");
+            std::process::exit(1)
+        });
+        // Release the lock before waiting for the client.
+        drop(store);
         connection.write_all(reply.as_bytes())?;
     }
 }
