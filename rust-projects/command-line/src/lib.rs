@@ -16,7 +16,7 @@ use std::process::exit;
 use clap::{Arg, Command, Parser, value_parser};
 use clap_complete::Shell;
 
-pub use log::LogWriter;
+pub use log::{LogWriter, print_last_error};
 pub use terminal::{print_to_stderr, stdout};
 
 const COMPLETIONS: &str = "completions";

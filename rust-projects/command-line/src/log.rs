@@ -1,16 +1,21 @@
 //! The log of a server. A thread of its own writes the lines, so the server keeps working if standard error blocks, for example on a disk
 //! that hangs.
 
+use std::fmt::Display;
 use std::io::{self, Write};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, SyncSender, sync_channel};
 use std::time::Duration;
 
+use crate::print_to_stderr;
+
 /// Number of lines that wait while the output blocks. Further lines are dropped.
 const MAX_WAITING_LINES: usize = 10_000;
 /// Time after which an output counts as blocked.
 const MAX_WAIT: Duration = Duration::from_millis(250);
+/// The same for the last error, which must not get lost on a busy machine.
+const MAX_LAST_WAIT: Duration = Duration::from_secs(5);
 
 /// A writer that takes one line with each write. A write returns when the output has the line, unless the output is blocked.
 #[derive(Clone, Debug)]
@@ -59,6 +64,19 @@ impl Write for LogWriter {
 
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
+    }
+}
+
+/// Prints the error with which a server ends to standard error. Waits only for a moment if the output is blocked, so that the server can end.
+pub fn print_last_error(error: impl Display) {
+    let (text, (sender, printed)) = (error.to_string(), sync_channel::<()>(0));
+    let thread = std::thread::Builder::new().spawn(move || {
+        print_to_stderr(text);
+        drop(sender);
+    });
+    match thread {
+        Ok(_) => _ = printed.recv_timeout(MAX_LAST_WAIT),
+        Err(_) => print_to_stderr(error),
     }
 }
 

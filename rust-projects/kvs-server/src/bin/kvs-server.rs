@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     match server::run(config) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            command_line::print_to_stderr(format_args!("kvs-server: {error}"));
+            command_line::print_last_error(format_args!("kvs-server: {error}"));
             ExitCode::FAILURE
         }
     }

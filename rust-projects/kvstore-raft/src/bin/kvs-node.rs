@@ -131,7 +131,7 @@ fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
 /// Reports the error that stops the node, in the log format.
 fn fail(format: LogFormat, error: &dyn std::fmt::Display) {
     match format {
-        LogFormat::Text => command_line::print_to_stderr(format_args!("kvs-node: {error}")),
+        LogFormat::Text => command_line::print_last_error(format_args!("kvs-node: {error}")),
         LogFormat::Json => tracing::error!(%error, "the node stopped with an error"),
     }
 }
