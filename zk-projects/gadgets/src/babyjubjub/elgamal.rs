@@ -22,9 +22,11 @@ use crate::circuit::{CircuitBuilder, SynthesisError, Variable};
 pub const MESSAGE_BITS: usize = 48;
 
 /// Number of points that are converted to affine coordinates with one inversion.
-const BATCH: usize = 1024;
+const BATCH: usize = 1 << 14;
 /// Number of low bits of an entry of the table that hold its multiple.
 const INDEX_BITS: u32 = 25;
+/// Average number of entries in a bucket of the table.
+const BUCKET_ENTRIES: usize = 8;
 
 /// Returns the ciphertext (A, B) of `message`. `randomness` must be secret, and must not be used twice.
 pub fn encrypt(key: Point, message: u64, randomness: Scalar) -> [Point; 2] {
@@ -49,7 +51,7 @@ pub fn encrypt_variables(
 
 /// For each point, finds the m with `point = m G` and `m <= largest`. Returns `None` if a point has no such m.
 ///
-/// This is Shanks' baby-step giant-step method. For two points and a `largest` of 2^48, it needs 2^25 additions and 128 MiB.
+/// This is Shanks' baby-step giant-step method. For two points and a `largest` of 2^48, it needs 2^25 additions and 140 MiB.
 ///
 /// # Panics
 ///
@@ -59,9 +61,7 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
     assert!(largest >> MESSAGE_BITS == 0, "the range is too large");
     // j G and -j G have the same y, so the table covers 2 * half + 1 numbers.
     let half = largest.isqrt();
-    let small = walk(ProjectivePoint::ZERO, G, half + 1);
-    let mut table: Vec<u64> = small.map(|(j, y)| fingerprint(y) | j).collect();
-    table.sort_unstable();
+    let table = BabySteps::new(half + 1);
     let stride = 2 * half + 1;
     let back = (-G * Scalar::from(stride)).into_affine();
 
@@ -69,15 +69,56 @@ pub fn logarithms<const N: usize>(points: [Point; N], largest: u64) -> Option<[u
     for (point, found) in points.into_iter().zip(&mut found) {
         let steps = walk(point.into_group(), back, (largest + half) / stride + 1);
         let mut candidates = steps.flat_map(|(step, y)| {
-            let (wanted, centre) = (fingerprint(y), step * stride);
-            let equal = table[table.partition_point(|entry| *entry < wanted)..].iter();
-            let multiples = equal.map(move |entry| entry ^ wanted);
-            let multiples = multiples.take_while(|j| j >> INDEX_BITS == 0);
-            multiples.flat_map(move |j| [centre + j, centre.wrapping_sub(j)])
+            let centre = step * stride;
+            table
+                .find(y)
+                .flat_map(move |j| [centre + j, centre.wrapping_sub(j)])
         });
         *found = candidates.find(|m| *m <= largest && G * Scalar::from(*m) == point)?;
     }
     Some(found)
+}
+
+/// A hash table of the first multiples of [`G`]. A binary search would wait for the memory many times.
+struct BabySteps {
+    /// The [`fingerprint`] of `j G`, plus j. Sorted, and so grouped by bucket.
+    entries: Vec<u64>,
+    /// The index of the first entry of each bucket, followed by the number of entries.
+    starts: Vec<u32>,
+}
+
+impl BabySteps {
+    fn new(count: u64) -> Self {
+        let points = walk(ProjectivePoint::ZERO, G, count);
+        let mut entries: Vec<u64> = points.map(|(j, y)| fingerprint(y) | j).collect();
+        entries.sort_unstable();
+        let mut table = Self {
+            starts: vec![0; entries.len() / BUCKET_ENTRIES + 2],
+            entries,
+        };
+        for entry in &table.entries {
+            let bucket = table.bucket(*entry);
+            table.starts[bucket + 1] += 1;
+        }
+        for bucket in 1..table.starts.len() {
+            table.starts[bucket] += table.starts[bucket - 1];
+        }
+        table
+    }
+
+    /// Scales the highest 32 bits of a fingerprint to the number of buckets.
+    fn bucket(&self, fingerprint: u64) -> usize {
+        (((fingerprint >> 32) * (self.starts.len() as u64 - 1)) >> 32) as usize
+    }
+
+    /// Returns each j for which `j G` may have the coordinate `y`.
+    fn find(&self, y: Fr) -> impl Iterator<Item = u64> {
+        let wanted = fingerprint(y);
+        let bucket = self.bucket(wanted);
+        let entries = &self.entries[self.starts[bucket] as usize..self.starts[bucket + 1] as usize];
+        let differences = entries.iter().map(move |entry| entry ^ wanted);
+        differences.filter(|j| j >> INDEX_BITS == 0)
+    }
 }
 
 /// Returns i and the coordinate y of `start + i * step`, for each i below `count`.
