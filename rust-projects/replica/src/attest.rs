@@ -303,7 +303,7 @@ impl Machine {
     ) {
         self.own.configuration = members;
         self.change_attestation(batch, |state| {
-            (state.prefix, state.cluster) = (prefix, cluster)
+            (state.prefix, state.cluster) = (prefix, cluster);
         });
     }
 

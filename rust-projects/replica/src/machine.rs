@@ -425,9 +425,7 @@ impl Machine {
                 }
             }
             Body::Check { at, noted } => self.check_hash(entry.id.index, at, noted)?,
-            Body::Attest(prefix, cluster, members) => {
-                self.set_prefix(prefix, cluster, members, batch)
-            }
+            Body::Attest(prefix, id, members) => self.set_prefix(prefix, id, members, batch),
             Body::Evict(eviction) => self.evict(&eviction, reader, batch)?,
             Body::Upgrade(version) => self.own.upgrade(version, record.stamp_ms),
             Body::ClockOffset(ms) => {
