@@ -42,7 +42,7 @@ use crate::services::{http, redis, tikv};
 /// Maximum number of connections that wait to be accepted. If there are more, the kernel drops the first packet of a connection, and the
 /// client tries again only after a second.
 const BACKLOG: u32 = 4096;
-/// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, and a buffer that no memory budget counts yet.
+/// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open file, and a buffer outside of the memory budget.
 const MAX_BLOCKED_READS: usize = 48;
 /// Memory for the requests and replies of the metrics port.
 const MONITORING_MEMORY_BYTES: usize = 8 << 20;
@@ -486,7 +486,28 @@ fn settings(config: &Config, identity: &Identity) -> Settings {
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashSet;
+
     use super::*;
+
+    #[tokio::test]
+    async fn slow_reads_get_a_limited_number_of_threads() {
+        let runtime = ClientRuntime::new(1).unwrap();
+        let slow_read = || {
+            std::thread::sleep(Duration::from_millis(100));
+            std::thread::current().id()
+        };
+        let start = |_| {
+            runtime
+                .handle
+                .spawn(async move { crate::base::run_blocking(slow_read) })
+        };
+        let mut threads = HashSet::new();
+        for read in Vec::from_iter((0..4 * MAX_BLOCKED_READS).map(start)) {
+            threads.insert(read.await.unwrap());
+        }
+        assert!(threads.len() <= MAX_BLOCKED_READS + 1, "{}", threads.len());
+    }
 
     #[tokio::test]
     async fn backlog_holds_300_simultaneous_connections() {
