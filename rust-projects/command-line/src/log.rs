@@ -67,7 +67,7 @@ impl Write for LogWriter {
     }
 }
 
-/// Prints the error with which a server ends to standard error. Waits only for a moment if the output is blocked, so that the server can end.
+/// Prints the error with which a server ends to standard error. Waits at most 5 s for a blocked output, so that the server can end.
 pub fn print_last_error(error: impl Display) {
     let (text, (sender, printed)) = (error.to_string(), sync_channel::<()>(0));
     let thread = std::thread::Builder::new().spawn(move || {

@@ -195,7 +195,7 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
 
 #[test]
 #[cfg(target_os = "linux")]
-fn replies_that_wait_for_their_connections_count_towards_the_budget() {
+fn large_replies_to_many_connections_count_towards_the_budget() {
     let cluster = cluster(1);
     let port = free_ports(1).start;
     let mut command = server_command(&cluster, port);
@@ -206,11 +206,45 @@ fn replies_that_wait_for_their_connections_count_towards_the_budget() {
     let request = ["MGET", "large", "large", "large", "large"].map(str::as_bytes);
     for client in &mut clients {
         client.send(&request).unwrap();
+        client.flush().unwrap();
     }
     // The server closes most of the connections.
     clients.iter_mut().for_each(|client| drop(client.receive()));
     let peak = memory_bytes(server.id(), "VmHWM");
     assert!(peak < 500 << 20, "{peak}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
+    let regions = || (10..50).map(|number| number.to_string());
+    let splits = regions().map(|key| format!("--split-at=keyproof/shop%00r{key}"));
+    let cluster = Cluster::start_with(1, splits.collect());
+    cluster.engine("shop");
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--max-client-memory-mib=64");
+    let server = Process::start(command).unwrap();
+    let mut clients = Vec::from_iter(regions().map(|key| (key, connect(port))));
+    let large = Vec::from_iter((0..250).map(|number| format!("z{number}")));
+    for key in &large {
+        call(&mut clients[0].1, &["SET", key, &"x".repeat(65_000)]);
+    }
+    // A task gets the queue of its region only if the server knows this region.
+    for (key, client) in &mut clients {
+        call(client, &["GET", key]);
+    }
+    for (key, client) in &mut clients {
+        let keys = large.iter().map(String::as_bytes);
+        let request = [b"EXISTS", key.as_bytes()].into_iter().chain(keys);
+        client.send(&Vec::from_iter(request)).unwrap();
+        client.flush().unwrap();
+    }
+    for (_, client) in &mut clients {
+        client.receive().unwrap();
+    }
+    let peak = memory_bytes(server.id(), "VmHWM");
+    assert!(peak < 400 << 20, "{peak}");
 }
 
 #[test]

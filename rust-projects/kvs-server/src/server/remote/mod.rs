@@ -142,7 +142,7 @@ impl Server {
                 test.reply_bytes
             }),
             local: commands::LocalState::default(),
-            queues: Queues::default(),
+            queues: Queues::new(config.clients.client_memory_bytes()),
             attempts: Counter::default(),
             transactions: Counter::default(),
             unknown_outcomes: Counter::default(),

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use resp_server::{Client, Memory};
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 
 use super::Server;
 use super::transaction::{Done, Task, execute};
@@ -19,6 +19,10 @@ use super::transaction::{Done, Task, execute};
 const QUEUES_PER_REGION: u64 = 2;
 /// Number of tasks at which a transaction takes no further job from its queue.
 const FULL_TASKS: usize = 512;
+/// Approximate memory for the values that one transaction fetches, in bytes.
+const TRANSACTION_BYTES: usize = 32 << 20;
+/// Number of transactions that may run at the same time even with a small memory budget.
+const MIN_TRANSACTIONS: usize = 8;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
@@ -49,13 +53,24 @@ impl Job {
     }
 }
 
-/// The queues that have a transaction in progress, with their waiting jobs.
-#[derive(Default)]
-pub(super) struct Queues(Mutex<HashMap<QueueId, VecDeque<Job>>>);
+pub(super) struct Queues {
+    /// The queues that have a thread, with their waiting jobs.
+    jobs: Mutex<HashMap<QueueId, VecDeque<Job>>>,
+    /// Limits the number of running transactions, so that their memory does not grow with the number of regions.
+    running: Semaphore,
+}
 
 impl Queues {
+    /// Creates the queues of a server whose clients may use `memory_bytes` bytes.
+    pub(super) fn new(memory_bytes: usize) -> Self {
+        Self {
+            jobs: Mutex::default(),
+            running: Semaphore::new((memory_bytes / TRANSACTION_BYTES).max(MIN_TRANSACTIONS)),
+        }
+    }
+
     fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, VecDeque<Job>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Takes the jobs for the next transaction. Removes the queue if it is empty.
@@ -140,6 +155,7 @@ fn serve(server: &Server, id: QueueId) {
         if let Some(client) = jobs.iter().find_map(|job| job.client.upgrade()) {
             Handle::current().block_on(client.wait_for_memory());
         }
+        let _permit = Handle::current().block_on(server.queues.running.acquire());
         let tasks = tasks_of(&mut jobs);
         if tasks.is_empty() {
             continue;
