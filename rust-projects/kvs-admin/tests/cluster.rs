@@ -17,7 +17,7 @@ use certificates::Authority;
 use kvstore_raft::{Access, Config, RunError, TlsFiles};
 use serde_json::Value;
 use tempfile::TempDir;
-use test_support::{ask, free_addrs, initial_token, stderr, stdout, until};
+use test_support::{ask, call, connect, free_addrs, initial_token, stderr, stdout, until};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
@@ -293,6 +293,8 @@ fn a_truncated_or_damaged_backup_is_not_restored() {
 fn unsafe_recover_command_creates_a_cluster_from_one_node() {
     let place = Place::new(3);
     let nodes: Vec<_> = (1..=3).map(|id| place.start(id, 3)).collect();
+    place.status(1);
+    assert_code(&place.cluster(1, &["attest", "--prefix", "k"]), 0);
     assert_eq!(place.ask(1, &["SET", "kept", "yes"]), Reply::OK);
     // After this read, node 2 has the entry in its log.
     assert_eq!(place.ask(2, &["GET", "kept"]), Reply::bulk("yes"));
@@ -312,6 +314,15 @@ fn unsafe_recover_command_creates_a_cluster_from_one_node() {
     let node = place.start(2, 1);
     assert_eq!(place.ask(2, &["GET", "kept"]), Reply::bulk("yes"));
     assert_eq!(place.ask(2, &["SET", "alone", "yes"]), Reply::OK);
+    // The state of attestation contains the id of the lost cluster.
+    let claim = call(
+        &mut connect(place.addrs[1][0].port()),
+        &["ATTEST", "GET", "kept"],
+    );
+    assert!(
+        format!("{claim:?}").contains("attestation is off"),
+        "{claim:?}"
+    );
     let after = place.status(2);
     assert_ne!(after["cluster"], before);
     assert_eq!(after["members"].as_array().unwrap().len(), 1);

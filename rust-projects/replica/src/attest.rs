@@ -14,13 +14,14 @@ use std::sync::Arc;
 use attestation::{Address, Claim, Committee, Handover, Hash, Signature, quorum};
 use bytes::{BufMut, Bytes};
 use commands::{Command, Database};
-use raft::{Configuration, Index, NodeId};
+use raft::{Configuration, Entry, Index, NodeId, Payload};
 use storage::{Batch, Reader};
 use wire::Reply;
 
 use crate::codec::{Decoder, Malformed, put_len, put_optional_bytes};
 use crate::machine::{Machine, MachineError, malformed};
-use crate::record::Request;
+use crate::record::{Body, Record, Request};
+use crate::replica::Replica;
 
 /// The key under which the state is stored. No user's key begins with this byte.
 pub(crate) const STATE_KEY: &[u8] = b"c";
@@ -392,6 +393,24 @@ impl Machine {
         }
         self.claims.push_back((index, claim.message(committee)));
         Ok(claim.to_reply())
+    }
+}
+
+impl Replica {
+    /// Returns a log entry's payload that turns attestation off, unless it is certainly off. A cluster that gets a new id needs this entry,
+    /// because the state contains the old id. `members` are the members at the entry.
+    #[must_use]
+    pub fn end_of_attestation(&self, members: Configuration) -> Option<Payload> {
+        let switches = |entry: &Entry| match &entry.payload {
+            Payload::Command(command) => {
+                Record::decode(command).is_ok_and(|record| matches!(record.body, Body::Attest(..)))
+            }
+            _ => false,
+        };
+        let may_be_on =
+            self.machine.attestation.prefix.is_some() || self.core.entries().any(switches);
+        let body = Body::Attest(None, 0, members);
+        may_be_on.then(|| Payload::Command(Record { stamp_ms: 0, body }.encode()))
     }
 }
 

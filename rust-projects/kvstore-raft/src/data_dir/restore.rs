@@ -110,16 +110,22 @@ pub fn recover(dir: &Path) -> Result<RecoveryReport, DataDirError> {
     }
     let last = core.last();
     let term = core.hard_state().term.max(last.term) + 1;
-    let alone = Entry {
-        id: LogId::new(term, last.index + 1),
-        payload: Payload::Configuration(Configuration::of_voters([node])),
-    };
+    let alone = Configuration::of_voters([node]);
+    let payloads = [
+        Some(Payload::Configuration(alone.clone())),
+        replica.end_of_attestation(alone),
+    ];
+    let entries = (last.index + 1..).zip(payloads.into_iter().flatten());
+    let entries = entries.map(|(index, payload)| Entry {
+        id: LogId::new(term, index),
+        payload,
+    });
     let write = Write {
         hard_state: Some(HardState {
             term,
             voted_for: Some(node),
         }),
-        entries: vec![alone],
+        entries: entries.collect(),
         ..Write::default()
     };
     let identity = Identity {
