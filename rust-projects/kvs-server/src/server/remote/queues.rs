@@ -8,9 +8,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use resp_server::overload::MAX_WAIT;
 use resp_server::{Client, Memory};
 use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use super::Server;
 use super::transaction::{Done, Task, execute};
@@ -23,6 +24,8 @@ const FULL_TASKS: usize = 512;
 const TRANSACTION_BYTES: usize = 32 << 20;
 /// Number of transactions that may run at the same time even with a small memory budget.
 const MIN_TRANSACTIONS: usize = 8;
+/// Maximum time for which a transaction waits until fewer transactions run.
+const MAX_PERMIT_WAIT: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
@@ -67,6 +70,12 @@ impl Queues {
             jobs: Mutex::default(),
             running: Semaphore::new((memory_bytes / TRANSACTION_BYTES).max(MIN_TRANSACTIONS)),
         }
+    }
+
+    /// Waits until another transaction may run. Returns `None` after [`MAX_PERMIT_WAIT`].
+    async fn permit(&self) -> Option<SemaphorePermit<'_>> {
+        let permit = tokio::time::timeout(MAX_PERMIT_WAIT, self.running.acquire());
+        permit.await.ok()?.ok()
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, VecDeque<Job>>> {
@@ -155,8 +164,14 @@ fn serve(server: &Server, id: QueueId) {
         if let Some(client) = jobs.iter().find_map(|job| job.client.upgrade()) {
             Handle::current().block_on(client.wait_for_memory());
         }
-        let _permit = Handle::current().block_on(server.queues.running.acquire());
-        let tasks = tasks_of(&mut jobs);
+        let permit = Handle::current().block_on(server.queues.permit());
+        let mut tasks = tasks_of(&mut jobs);
+        if permit.is_none() {
+            // The running transactions may wait for locks or for a failed region. Let cheap tasks pass them, as if they were late.
+            for (_, waited) in &mut tasks {
+                *waited = (*waited).max(MAX_WAIT + MAX_PERMIT_WAIT);
+            }
+        }
         if tasks.is_empty() {
             continue;
         }
