@@ -493,6 +493,7 @@ mod tests {
     #[tokio::test]
     async fn slow_reads_get_a_limited_number_of_threads() {
         let runtime = ClientRuntime::new(1).unwrap();
+        // The pause stands for a slow disk. Without the limit, each read gets its own thread meanwhile.
         let slow_read = || {
             std::thread::sleep(Duration::from_millis(100));
             std::thread::current().id()
