@@ -22,10 +22,11 @@ use wire::Reply;
 use crate::attest::{AttestRequest, Attestation, MAX_ATTESTED_BYTES, RecentClaims};
 use crate::backlog;
 use crate::chain::chain;
+use crate::changes::Changes;
 use crate::codec::{Decoder, Malformed, configuration, put_configuration};
 use crate::decide::{self, Bounds, Decided, Moment};
 use crate::record::{Body, Record, Request, RequestId};
-use crate::region::Epoch;
+use crate::region::{Epoch, Region};
 use crate::registry::Registry;
 use crate::sessions::Sessions;
 use crate::snapshot::Snapshot;
@@ -159,8 +160,8 @@ pub struct Machine {
     pub(crate) own: MachineMetadata,
     /// Addresses and versions of all members, as stored in the engine.
     pub(crate) registry: Arc<Registry>,
-    /// The range of keys that this cluster serves, as stored in the engine.
-    pub(crate) epoch: Epoch,
+    /// The region of this cluster, as stored in the engine.
+    pub(crate) region: Region,
     /// The state of attestation, as stored in the engine.
     pub(crate) attestation: Arc<Attestation>,
     pub(crate) claims: RecentClaims,
@@ -202,7 +203,7 @@ impl Machine {
             },
         };
         let registry = Registry::load(engine.latest())?;
-        let epoch = Epoch::load(engine.latest())?;
+        let region = Region::load(engine.latest())?;
         let local = LocalState::load(engine.latest())?;
         Ok(Self {
             attestation: Arc::new(Attestation::load(engine.latest())?),
@@ -210,7 +211,7 @@ impl Machine {
             engine,
             own,
             registry: Arc::new(registry),
-            epoch,
+            region,
             local: Arc::new(local),
             watches: KnownWatches::default(),
             evicted_keys: 0,
@@ -253,7 +254,7 @@ impl Machine {
     /// Returns the region's epoch at the last applied entry.
     #[must_use]
     pub fn epoch(&self) -> Epoch {
-        self.epoch
+        self.region.epoch
     }
 
     /// Returns the time at the last applied entry. Keys whose expiry time is earlier do not exist any more.
@@ -463,19 +464,30 @@ impl Machine {
                     }
                 }
             }
-            Body::Changes(changes) => {
-                let is_good = entry.id.term == changes.term && self.epoch == changes.epoch;
-                if is_good {
-                    for op in changes.batch.ops() {
-                        if matches!(op, Op::DeleteRange { .. }) {
-                            effects.read_bytes += RANGE_DELETION_BYTES;
-                        }
-                        batch.push(op.clone());
-                    }
+            Body::Changes(changes) => self.change(entry.id, &changes, batch, effects)?,
+        }
+        Ok(())
+    }
+
+    /// Applies a [`Body::Changes`] in the entry `id`, unless the leader or the region has changed since the changes were computed.
+    fn change(
+        &mut self,
+        id: LogId,
+        changes: &Changes,
+        batch: &mut Batch,
+        effects: &mut Effects,
+    ) -> Result<(), MachineError> {
+        let is_current = id.term == changes.term && self.region.epoch == changes.epoch;
+        if is_current {
+            for op in changes.batch.ops() {
+                if matches!(op, Op::DeleteRange { .. }) {
+                    effects.read_bytes += RANGE_DELETION_BYTES;
                 }
-                effects.decided.push((entry.id, is_good));
+                self.region.follow(op)?;
+                batch.push(op.clone());
             }
         }
+        effects.decided.push((id, is_current));
         Ok(())
     }
 
@@ -491,8 +503,8 @@ impl Machine {
 
     fn reconfigure(&mut self, configuration: &Configuration, batch: &mut Batch) {
         self.own.configuration = configuration.clone();
-        self.epoch.configuration += 1;
-        self.epoch.put(batch);
+        self.region.epoch.configuration += 1;
+        self.region.put(batch);
         if !configuration.is_joint() {
             Arc::make_mut(&mut self.registry).retain(configuration, batch);
         }

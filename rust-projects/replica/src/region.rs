@@ -4,16 +4,16 @@
 //! have changed. `kvstore-raft` chooses the bounds of the regions that clients see.
 
 use bytes::{BufMut, Bytes};
-use storage::{Batch, Reader};
+use storage::{Batch, Op, Reader};
 
 use crate::codec::{Decoder, Malformed, put_bytes};
 use crate::machine::{MachineError, malformed};
 
-/// The key under which the epoch is stored. No user's key begins with this byte.
+/// The key under which the region is stored. No user's key begins with this byte.
 const REGION_KEY: &[u8] = b"g";
 
-/// Two fields after the epoch. Release 0.1 reads them as the bounds of the region, and all nodes of a cluster must write the same bytes.
-const BOUNDS_OF_0_1: [&[u8]; 2] = [b"", b"y\0\0\0\0\0\0\0\xf8"];
+/// The bounds that a new cluster stores.
+const FIRST_BOUNDS: [&[u8]; 2] = [b"", b"y\0\0\0\0\0\0\0\xf8"];
 
 /// Counters of a region's changes: one for its key range, and one for its members.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -34,21 +34,42 @@ impl Default for Epoch {
     }
 }
 
-impl Epoch {
-    /// Reads the epoch from the engine. Returns the first epoch if none is stored.
+/// The value that is stored under [`REGION_KEY`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Region {
+    pub(crate) epoch: Epoch,
+    /// The start and the end of the region. Only release 0.1 uses them, but all nodes of a cluster must store the same bytes.
+    bounds: [Bytes; 2],
+}
+
+impl Region {
+    /// Reads the region from the engine. Returns the region of a new cluster if none is stored.
     pub(crate) fn load(reader: &dyn Reader) -> Result<Self, MachineError> {
         match reader.get(REGION_KEY)? {
-            None => Ok(Self::default()),
+            None => Ok(Self {
+                epoch: Epoch::default(),
+                bounds: FIRST_BOUNDS.map(Bytes::from_static),
+            }),
             Some(bytes) => Self::decode(bytes).map_err(malformed("region")),
         }
     }
 
-    /// Adds the epoch to a batch of writes to the engine.
-    pub(crate) fn put(self, batch: &mut Batch) {
+    /// Takes over the region that `op` stores, if any. Release 0.1 replaced the region when it created a cluster with version 1 of TiKV's API.
+    pub(crate) fn follow(&mut self, op: &Op) -> Result<(), MachineError> {
+        if let Op::Put { key, value } = op
+            && key == REGION_KEY
+        {
+            *self = Self::decode(value.clone()).map_err(malformed("region"))?;
+        }
+        Ok(())
+    }
+
+    /// Adds the region to a batch of writes to the engine.
+    pub(crate) fn put(&self, batch: &mut Batch) {
         let mut value = Vec::new();
-        value.put_u64_le(self.version);
-        value.put_u64_le(self.configuration);
-        for bound in BOUNDS_OF_0_1 {
+        value.put_u64_le(self.epoch.version);
+        value.put_u64_le(self.epoch.configuration);
+        for bound in &self.bounds {
             put_bytes(&mut value, bound);
         }
         batch.put(REGION_KEY, value);
@@ -56,14 +77,12 @@ impl Epoch {
 
     fn decode(bytes: Bytes) -> Result<Self, Malformed> {
         let mut decoder = Decoder(bytes);
-        let epoch = Self {
+        let epoch = Epoch {
             version: decoder.u64()?,
             configuration: decoder.u64()?,
         };
-        for _ in BOUNDS_OF_0_1 {
-            decoder.bytes()?;
-        }
+        let bounds = [decoder.bytes()?, decoder.bytes()?];
         decoder.end()?;
-        Ok(epoch)
+        Ok(Self { epoch, bounds })
     }
 }

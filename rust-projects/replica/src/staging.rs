@@ -17,7 +17,7 @@ use raft::{LogId, SnapshotMeta};
 
 use crate::attest::Attestation;
 use crate::machine::{Machine, MachineError, MachineMetadata, StateEngine};
-use crate::region::Epoch;
+use crate::region::Region;
 use crate::registry::Registry;
 use crate::snapshot::SnapshotWriter;
 use crate::stream::StreamError;
@@ -139,7 +139,7 @@ impl Machine {
     pub(crate) fn install(&mut self, staged: ReceivedSnapshot) -> Result<(), MachineError> {
         let ReceivedSnapshot { staging, own } = staged;
         let registry = Registry::load(staging.engine().latest())?;
-        let epoch = Epoch::load(staging.engine().latest())?;
+        let region = Region::load(staging.engine().latest())?;
         let attestation = Attestation::load(staging.engine().latest())?;
         self.local = Arc::new(commands::LocalState::load(staging.engine().latest())?);
         // The snapshot does not say which keys have changed.
@@ -147,7 +147,7 @@ impl Machine {
         self.engine = staging.switch()?;
         self.own = *own;
         self.registry = Arc::new(registry);
-        self.epoch = epoch;
+        self.region = region;
         self.attestation = Arc::new(attestation);
         self.claims.clear();
         Ok(())

@@ -419,7 +419,7 @@ fn dry_run_counts_the_old_values_that_mset_reads() {
 #[test]
 fn batch_of_entries_ends_after_a_few_range_deletions() {
     let mut machine = upgraded();
-    let epoch = machine.epoch;
+    let epoch = machine.epoch();
     let deletion = |index: Index| {
         let mut batch = Batch::new();
         batch.delete_range(KeyRange::prefix(format!("k{index}").as_bytes()));
@@ -436,4 +436,41 @@ fn batch_of_entries_ends_after_a_few_range_deletions() {
     let entries: Vec<_> = (1..=1000).map(deletion).collect();
     let (applied, _) = machine.apply(&entries, SERVER, BOOT, 64 << 20).unwrap();
     assert!(applied <= 64, "{applied}");
+}
+
+#[test]
+fn region_that_release_0_1_stored_for_api_version_1_stays_in_effect() {
+    let stored = |configuration: u64| {
+        let mut value = [2_u64.to_le_bytes(), configuration.to_le_bytes()].concat();
+        crate::codec::put_bytes(&mut value, b"");
+        crate::codec::put_bytes(&mut value, b"end");
+        Bytes::from(value)
+    };
+    let put = |index: Index, version, key: &'static [u8], value: Bytes| {
+        let mut changes = Changes {
+            term: 1,
+            epoch: Epoch::default(),
+            batch: Batch::new(),
+        };
+        changes.epoch.version = version;
+        changes.batch.put(key, value);
+        let body = Body::Changes(changes);
+        Entry {
+            id: LogId::new(1, index),
+            payload: Payload::Command(Record { stamp_ms: 1, body }.encode()),
+        }
+    };
+    let entries = [
+        put(1, 1, b"g", stored(1)),
+        put(2, 2, b"key", "value".into()),
+        Entry {
+            id: LogId::new(1, 3),
+            payload: Payload::Configuration(Configuration::of_voters([SERVER, 2])),
+        },
+    ];
+    let mut machine = machine();
+    apply(&mut machine, &entries);
+    let contents = contents(&machine);
+    assert_eq!(contents[&b"key"[..]], "value");
+    assert_eq!(contents[&b"g"[..]], stored(2));
 }

@@ -1,6 +1,7 @@
 //! Upgrade of a running cluster. The environment variable `KEYPROOF_OLD_NODE` names a `kvs-node` of release 0.1.
 
 use std::os::unix::fs::symlink;
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
@@ -74,11 +75,18 @@ fn upgrade_under_load_keeps_all_acknowledged_writes() {
     let Some(old) = std::env::var_os("KEYPROOF_OLD_NODE") else {
         return skip("KEYPROOF_OLD_NODE is not set");
     };
+    for api_version in ["2", "1-txn", "1-raw"] {
+        upgrade_under_load(old.as_ref(), api_version);
+    }
+}
+
+fn upgrade_under_load(old: &Path, api_version: &str) {
     let dir = tempfile::tempdir().unwrap();
     let installed = dir.path().join("kvs-node");
     symlink(old, &installed).unwrap();
     let place = Place::new(installed.to_str().unwrap(), 4, 3);
-    let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
+    let api = [format!("--api-version={api_version}")];
+    let mut nodes: Vec<_> = (1..=3).map(|id| place.found_with(id, &api)).collect();
     let (load, ports) = (
         Arc::new(Load::default()),
         [1, 2, 3].map(|id| place.port(id)),
