@@ -64,5 +64,5 @@ pub use location::{Location, LocationError};
 pub use {
     engine::{Changes, MAX_BATCH_KEYS, MAX_KEY_BYTES, Options, TikvEngine},
     percolator::Timestamp,
-    view::View,
+    view::{ValueHash, View},
 };

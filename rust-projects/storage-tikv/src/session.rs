@@ -11,6 +11,7 @@ use storage::{Direction, Error, Result};
 use tokio::time::Instant;
 
 use crate::cluster::{Cluster, Failure, Pauses, Route, backend};
+use crate::view::ValueHash;
 
 /// Maximum number of keys or locks in one reply.
 const MAX_KEYS: usize = 256;
@@ -134,10 +135,12 @@ impl Session {
         Ok(found)
     }
 
-    /// Returns the timestamp of a write to one of the sorted `keys` above `since`, or zero if one of them is being written.
+    /// Returns the timestamp of a write to one of the sorted `keys` above `since`, or zero if that timestamp is unknown. `current` has the
+    /// hash of each key's current value.
     pub(crate) async fn change_after(
         &self,
         mut keys: &[Bytes],
+        current: &HashMap<Bytes, ValueHash>,
         since: Timestamp,
     ) -> Result<Option<Timestamp>> {
         let mut limit = MAX_KEYS;
@@ -148,6 +151,13 @@ impl Session {
             if let Some(error) = errors_in(reply.error, &mut reply.pairs).pop() {
                 let conflict = error.conflict.unwrap_or_default();
                 return Ok(Some(Timestamp(conflict.conflict_commit_ts)));
+            }
+            // `kvs-node` 0.1 and TiKV before 6.0 ignore the isolation level, and just return the earlier values.
+            let pairs = reply.pairs.iter().map(|pair| (&pair.key, &pair.value));
+            let earlier: HashMap<_, _> = pairs.collect();
+            let has_changed = |key| ValueHash::of(earlier.get(key).copied()) != current[key];
+            if keys[..count].iter().any(has_changed) {
+                return Ok(Some(Timestamp::ZERO));
             }
             keys = &keys[count..];
         }

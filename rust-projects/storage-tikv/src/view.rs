@@ -1,6 +1,7 @@
 //! Reads at one timestamp, in pages.
 
 use std::collections::BTreeSet;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -18,6 +19,17 @@ const LONGEST_PAGE: u32 = 4096;
 const PAGE_BYTES: usize = 1 << 20;
 /// Maximum number of pairs that [`Reader::approximate_size`] reads.
 const MEASURED_PAIRS: usize = 65_536;
+
+/// The hash of a value or of its absence. It shows whether a key has changed, without keeping the value in memory.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ValueHash(u64);
+
+impl ValueHash {
+    /// Returns the hash of `value`.
+    pub fn of(value: Option<&Bytes>) -> Self {
+        Self(BuildHasherDefault::<DefaultHasher>::new().hash_one(value))
+    }
+}
 
 /// The content of a namespace at one timestamp.
 #[derive(Clone)]
@@ -39,16 +51,24 @@ impl View {
         self.unix_offset_ms
     }
 
-    /// Returns the timestamp at which one of `keys` was written after `since`; `None` if none was written. May return [`Timestamp::ZERO`] if a
-    /// transaction only tried to write one of them.
-    /// To cover all writes up to the timestamp of this view, read the keys first.
+    /// Returns the timestamp at which one of the keys in `seen` was written after `since`; `None` if none was written. `seen` has each key with
+    /// the hash of the value that this view has returned for it. Returns [`Timestamp::ZERO`] if the timestamp is unknown, for example if a transaction only
+    /// tried to write one of the keys.
     ///
     /// # Errors
     /// [`Error::Unreachable`].
-    pub fn change_after(&self, keys: &[&[u8]], since: Timestamp) -> Result<Option<Timestamp>> {
-        let keys = self.sorted(keys);
+    pub fn change_after(
+        &self,
+        seen: &[(&[u8], ValueHash)],
+        since: Timestamp,
+    ) -> Result<Option<Timestamp>> {
+        let keys = self.sorted(&seen.iter().map(|(key, _)| *key).collect::<Vec<_>>());
+        let current = seen
+            .iter()
+            .map(|&(key, hash)| (self.client.space.key(key), hash))
+            .collect();
         self.client
-            .run(|session| async move { session.change_after(&keys, since).await })
+            .run(|session| async move { session.change_after(&keys, &current, since).await })
     }
 
     /// Keeps garbage collection from removing the data of this view for `ttl_s` seconds. A later call with the same `name` replaces this

@@ -11,7 +11,7 @@ use storage::{
     Batch, Direction, Engine, EngineKind, Error, KeyRange, Op, Reader, Result, Snapshots,
     SyncPolicy,
 };
-use storage_tikv::{Address, Options, TikvEngine};
+use storage_tikv::{Address, Options, TikvEngine, ValueHash};
 use test_support::{DEADLINE, Place, until};
 
 use crate::support::Cluster;
@@ -66,6 +66,21 @@ fn pair_of(name: &[u8], value: &[u8]) -> Batch {
 
 fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
     until(what, || holds().then_some(()));
+}
+
+#[test]
+fn other_value_counts_as_a_change_even_if_the_cluster_reports_no_write() {
+    let engine = shared_cluster().engine("other-value");
+    put(&engine, b"key", b"earlier");
+    let view = engine.view().unwrap();
+    let is_changed = |value: Option<&'static str>| {
+        let seen = [(&b"key"[..], ValueHash::of(value.map(Into::into).as_ref()))];
+        let change = view.change_after(&seen, view.timestamp());
+        change.unwrap().is_some()
+    };
+    assert!(!is_changed(Some("earlier")));
+    assert!(is_changed(Some("later")));
+    assert!(is_changed(None));
 }
 
 #[test]

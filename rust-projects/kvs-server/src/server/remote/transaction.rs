@@ -13,7 +13,7 @@ use commands::{Command, CommandKind, Context, Database, Overlay, Scripts, keyspa
 use resp_server::overload::MAX_WAIT;
 use scripting::Interpreter;
 use storage::{Batch, Error, Reader};
-use storage_tikv::{Changes, Timestamp, View};
+use storage_tikv::{Changes, Timestamp, ValueHash, View};
 use wire::Reply;
 
 use super::reader::{CHEAP_REQUESTS, TransactionReader};
@@ -333,7 +333,7 @@ impl Transaction<'_, '_> {
 
     /// Returns true if none of the keys was written, or has expired, since its WATCH.
     fn are_unchanged(&self, watched: &Watched) -> commands::Result<bool> {
-        let mut by_time = BTreeMap::<_, Vec<&[u8]>>::new();
+        let mut by_time = BTreeMap::<_, Vec<_>>::new();
         for (key, &(since, watched_at)) in watched {
             // This read also waits for the commits below the timestamp of this transaction, and adds the key to its locks.
             let head = self.overlay.get(key)?;
@@ -357,11 +357,11 @@ impl Transaction<'_, '_> {
             by_time
                 .entry((head.is_none(), since))
                 .or_default()
-                .push(key);
+                .push((&key[..], ValueHash::of(head.as_ref())));
         }
-        for ((are_absent, since), keys) in by_time {
-            if self.view.change_after(&keys, since)?.is_some() {
-                for key in keys {
+        for ((are_absent, since), seen) in by_time {
+            if self.view.change_after(&seen, since)?.is_some() {
+                for (key, _) in seen {
                     if !are_absent || !self.has_stayed_absent(key, watched[key])? {
                         return Ok(false);
                     }
@@ -377,7 +377,8 @@ impl Transaction<'_, '_> {
         key: &[u8],
         (since, watched_at): (Timestamp, StoreTime),
     ) -> commands::Result<bool> {
-        let Some(changed) = self.view.change_after(&[key], since)? else {
+        let absent = [(key, ValueHash::of(None))];
+        let Some(changed) = self.view.change_after(&absent, since)? else {
             return Ok(true);
         };
         let Some(before) = changed
@@ -393,7 +394,7 @@ impl Transaction<'_, '_> {
             .and_then(|head| keyspace::expiry_in(key, head));
         Ok(expiry.is_some_and(|at| watched_at.has_passed(at))
             && head_at(before)? == head
-            && self.view.change_after(&[key], changed)?.is_none())
+            && self.view.change_after(&absent, changed)?.is_none())
     }
 }
 
