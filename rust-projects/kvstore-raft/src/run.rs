@@ -43,7 +43,8 @@ use crate::services::{http, redis, tikv};
 /// client tries again only after a second.
 const BACKLOG: u32 = 4096;
 /// Maximum number of TiKV reads that wait for the disk or take long. Each has a thread, an open file, and a buffer outside of the memory budget.
-const MAX_BLOCKED_READS: usize = 48;
+/// Long reads must leave some threads free, because no request is served while all threads are blocked.
+const MAX_BLOCKED_READS: usize = tikv::LONG_READ_THREADS + 16;
 /// Memory for the requests and replies of the metrics port.
 const MONITORING_MEMORY_BYTES: usize = 8 << 20;
 /// Number of days before the expiry of a certificate from which the node warns.

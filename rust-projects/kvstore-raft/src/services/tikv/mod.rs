@@ -69,6 +69,8 @@ use kv::KvService;
 use placement::PlacementService;
 use store::Store;
 
+pub(crate) use store::LONG_READ_THREADS;
+
 /// Maximum size of a request, slightly above TiKV's own limit.
 const MAX_REQUEST_BYTES: usize = 16 << 20;
 /// Maximum size of a message that clients accept.

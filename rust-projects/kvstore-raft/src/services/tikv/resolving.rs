@@ -194,9 +194,10 @@ async fn unknown_at_primary(
 ) -> Result<TxnStatus> {
     let start_ts = BTreeMap::from([(check.start_ts, None)]);
     let view = store.view(epoch).await?;
-    let locks = look(&*view, |view| {
+    let locks = look(&store.long_lock_reads, &*view, |view| {
         locks_of(view, &KeyRange::all(), &start_ts, 1)
-    })?;
+    })
+    .await?;
     match locks.into_iter().next() {
         Some(lock) if lock.is_expired(check.now) => {
             check.rollback_if_unknown = true;
@@ -373,9 +374,10 @@ async fn resolve_all(
     loop {
         let _permit = store.resolving.acquire().await;
         let view = store.view(epoch).await?;
-        let locks = look(&*view, |view| {
+        let locks = look(&store.long_lock_reads, &*view, |view| {
             locks_of(view, &range, fates, RESOLVED_TOGETHER)
-        })?;
+        })
+        .await?;
         drop(view);
         let Some(last) = locks.last() else {
             return Ok(());
@@ -434,9 +436,10 @@ pub(super) async fn finish_below(store: &Arc<Store>, safe_point: Timestamp) -> R
     loop {
         let epoch = store.standing().epoch;
         let view = store.view(epoch).await?;
-        let locks = look(&*view, |view| {
+        let locks = look(&store.long_lock_reads, &*view, |view| {
             percolator::scan_locks(MvccReader::new(view), &range, safe_point, RESOLVED_TOGETHER)
-        })?;
+        })
+        .await?;
         drop(view);
         let Some(last) = locks.last() else {
             return Ok(());

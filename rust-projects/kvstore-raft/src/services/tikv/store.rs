@@ -128,6 +128,10 @@ const MAX_LONG_READS: usize = 32;
 const MAX_OPEN_READS: usize = 8192;
 /// Maximum number of changes that read for a long time. Each needs a thread.
 const MAX_LONG_CHANGES: usize = 16;
+/// Maximum number of long reads for resolving locks. Each needs a thread.
+const MAX_LONG_LOCK_READS: usize = 8;
+/// Number of threads that long reads of all kinds can occupy.
+pub(crate) const LONG_READ_THREADS: usize = MAX_LONG_READS + MAX_LONG_CHANGES + MAX_LONG_LOCK_READS;
 
 /// The store of a node. It executes all requests of TiKV's clients.
 pub(super) struct Store {
@@ -142,6 +146,8 @@ pub(super) struct Store {
     pub(super) open_reads: Semaphore,
     /// Changes have their own places for long reads, because they hold latches while they wait.
     long_changes: Semaphore,
+    /// The places for long reads that resolve locks. They have no time limit.
+    pub(super) long_lock_reads: Semaphore,
     pub(super) to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
     /// the time it takes its snapshot until it is applied.
@@ -210,6 +216,7 @@ impl Store {
             long_reads: Semaphore::new(MAX_LONG_READS),
             open_reads: Semaphore::new(MAX_OPEN_READS),
             long_changes: Semaphore::new(MAX_LONG_CHANGES),
+            long_lock_reads: Semaphore::new(MAX_LONG_LOCK_READS),
             to_leader: LeaderChannel::default(),
             deleting: Arc::default(),
             resolving: Semaphore::new(MAX_RESOLVING),
@@ -470,7 +477,7 @@ impl Store {
         let decide =
             |view: &dyn Reader| request.decide(MvccReader::new(view)).map_err(Failure::from);
         let decided = match reads {
-            Reads::Unlimited => look(&*view, decide),
+            Reads::Unlimited => look(&self.long_lock_reads, &*view, decide).await,
             Reads::Limited => {
                 let read = look_in_turn(self, &self.long_changes, &*view, |view| Ok(decide(view)));
                 read.await.and_then(|(decided, memory)| {

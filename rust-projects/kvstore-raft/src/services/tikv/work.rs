@@ -46,14 +46,16 @@ pub(super) async fn detached<T: Send + 'static>(
 
 /// Runs `work` on this thread with a limit of 256 records and 5 ms. If it needs more, starts it again with [`run_blocking`], so that a long
 /// scan does not hold up other tasks. The number of records is not known in advance: a scan for ten pairs may pass thousands of deleted ones.
-/// Fails if the client disconnects meanwhile.
-pub(super) fn look<T, E: From<Error>>(
-    view: &dyn Reader,
+/// A long read first waits for one of `places`. Fails if the client disconnects meanwhile.
+pub(super) async fn look<T, E: From<Error>>(
+    places: &Semaphore,
+    view: &(dyn Reader + Send + Sync),
     work: impl Fn(&dyn Reader) -> Result<T, E>,
 ) -> Result<T, E> {
     if let Some(done) = glance(view, GLANCE_TIME, &work) {
         return done;
     }
+    let _permit = places.acquire().await;
     let deadline = &Deadline::after(Duration::MAX);
     let view = LimitedReader {
         view,
@@ -290,9 +292,15 @@ mod tests {
         let short = glance(&engine, test_support::DEADLINE, count(GLANCE));
         assert_eq!(short.unwrap().unwrap(), GLANCE);
         assert!(glance(&engine, test_support::DEADLINE, count(GLANCE + 1)).is_none());
-        let runtime = Builder::new_current_thread().build().unwrap();
-        let all = runtime.block_on(async { look(&engine, count(usize::MAX)) });
-        assert_eq!(all.unwrap(), 1000);
+        let runtime = Builder::new_current_thread().enable_time().build().unwrap();
+        runtime.block_on(async {
+            let places = Semaphore::new(0);
+            let mut all = std::pin::pin!(look(&places, &engine, count(usize::MAX)));
+            let at_once = tokio::time::timeout(Duration::ZERO, &mut all);
+            assert!(at_once.await.is_err(), "a long read needs a place");
+            places.add_permits(1);
+            assert_eq!(all.await.unwrap(), 1000);
+        });
     }
 
     #[test]
@@ -330,13 +338,14 @@ mod tests {
     async fn long_read_stops_when_its_client_has_gone() {
         let engine = MemoryEngine::new();
         let request = async |disconnect: &dyn Fn()| {
-            look(&engine, |view| {
+            look(&Semaphore::new(1), &engine, |view| {
                 for _ in 0..1000 {
                     view.get(b"k")?;
                 }
                 disconnect();
                 view.get(b"k")
             })
+            .await
         };
         let read = crate::base::connections::tests::as_client(request).await;
         assert!(matches!(read, Some(Err(_))), "{read:?}");
