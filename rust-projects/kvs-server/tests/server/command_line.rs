@@ -1,9 +1,12 @@
 //! Tests of the options, exit codes and messages of both programs.
 
+use std::io::Write;
+use std::os::fd::OwnedFd;
 use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixStream;
 use std::process::{Command, Output};
 
-use test_support::{stderr, stdout};
+use test_support::{Process, stderr, stdout, until};
 
 use crate::harness::{CLIENT, SERVER, Server, client, secret_file};
 
@@ -38,6 +41,20 @@ fn exit_code_is_kept_if_stderr_is_unwritable() {
         command.args(args.split(' ')).stderr(closed_pipe);
         assert_eq!(command.status().unwrap().code(), Some(code), "{args}");
     }
+}
+
+#[test]
+fn server_exits_after_an_error_even_if_stderr_is_blocked() {
+    let (mut full, _unread) = UnixStream::pair().unwrap();
+    full.set_nonblocking(true).unwrap();
+    while full.write(&[0; 4096]).is_ok() {}
+    full.set_nonblocking(false).unwrap();
+    let mut command = Command::new(SERVER);
+    command.args(["--addr", "127.0.0.1:0", "--data-dir", "/dev/null/data"]);
+    command.stderr(OwnedFd::from(full));
+    let mut process = Process::start(command).unwrap();
+    let status = until("the server exits", || process.ended());
+    assert_eq!(status.code(), Some(1));
 }
 
 #[test]
