@@ -170,7 +170,7 @@ impl TikvEngine {
     pub fn put_if_absent(&self, key: &[u8], value: &[u8]) -> Result<Option<Bytes>> {
         self.limits().check_put(key.len(), value.len())?;
         let _beside = self.ranges.read().unwrap_or_else(PoisonError::into_inner);
-        self.transact(|view| {
+        self.transact(|view, _| {
             let (found, mut changes) = (view.get(key)?, Changes::default());
             if found.is_none() {
                 changes.writes.insert(
@@ -210,36 +210,35 @@ impl TikvEngine {
     }
 
     /// Runs `decide` on the current content, commits the changes that it returns, and returns its result. Starts again if another
-    /// transaction has written one of the keys in the meantime.
+    /// transaction has written one of the keys in the meantime, and then passes such a key to `decide` if it is known.
     ///
     /// # Errors
     /// [`Error::Undetermined`] if the outcome is unknown. After [`Error::Contended`], [`Error::Unreachable`], [`Error::Backend`] and the
     /// errors of `decide`, nothing was written.
     pub fn transact<T, E: From<Error>>(
         &self,
-        mut decide: impl FnMut(&View) -> std::result::Result<(T, Changes), E>,
+        mut decide: impl FnMut(&View, Option<Bytes>) -> std::result::Result<(T, Changes), E>,
     ) -> std::result::Result<T, E> {
         let (limit, mut pauses, mut attempts) = (self.client.session(), Pauses::default(), 0);
+        let mut conflict = None;
         loop {
             let began = Instant::now();
             let view = self.view()?;
-            let (result, changes) = decide(&view)?;
+            let (result, changes) = decide(&view, conflict)?;
             if changes.writes.is_empty() {
                 return Ok(result);
             }
             let (start, mutations) = (view.at, self.mutations(changes));
-            if self.client.run(|session| {
-                Commit {
-                    session,
-                    start,
-                    began,
-                    mutations,
-                }
-                .run()
-            })? == Outcome::Committed
-            {
-                return Ok(result);
-            }
+            let commit = |session| Commit {
+                session,
+                start,
+                began,
+                mutations,
+            };
+            conflict = match self.client.run(|session| commit(session).run())? {
+                Outcome::Committed => return Ok(result),
+                Outcome::Aborted(key) => key.map(|key| self.client.space.strip(&key)),
+            };
             attempts += 1;
             std::thread::sleep(
                 pauses
@@ -366,7 +365,7 @@ impl Engine for TikvEngine {
                 (None, Some(beside.unwrap_or_else(PoisonError::into_inner)))
             }
         };
-        self.transact(|view| Ok(((), Changes::of(batch, view)?)))
+        self.transact(|view, _| Ok(((), Changes::of(batch, view)?)))
     }
 }
 

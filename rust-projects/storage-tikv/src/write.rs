@@ -23,11 +23,12 @@ const LOCK_TTL_MS: u64 = 3000;
 const CLEANUP_TIME: Duration = Duration::from_secs(1);
 
 /// The outcome of a commit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Outcome {
     Committed,
-    /// The transaction wrote nothing, and never will. A new transaction may succeed.
-    Aborted,
+    /// The transaction wrote nothing, and never will. A new transaction may succeed. Contains a key that another transaction has written or
+    /// locked, if that is the reason.
+    Aborted(Option<Bytes>),
 }
 
 /// A transaction that is ready to commit.
@@ -207,6 +208,11 @@ impl Commit {
         if let Some(error) = errors.iter().find(|error| !error.abort.is_empty()) {
             return Err(refused(error));
         }
+        let conflict = errors.iter().find_map(|error| {
+            let written = error.conflict.as_ref().map(|conflict| &conflict.key);
+            written.or(error.locked.as_ref().map(|lock| &lock.key))
+        });
+        let outcome = Outcome::Aborted(conflict.cloned());
         let locks: Vec<_> = errors
             .into_iter()
             .filter_map(|error| error.locked)
@@ -214,7 +220,7 @@ impl Commit {
         if !locks.is_empty() {
             self.session.resolve(locks).await?;
         }
-        Ok(Outcome::Aborted)
+        Ok(outcome)
     }
 
     /// Rolls the transaction back unless it is committed. `cause` is the reason why its outcome is unknown so far.
@@ -237,7 +243,7 @@ impl Commit {
         match status.await {
             Ok(status) if status.commit_version != 0 => Ok(Outcome::Committed),
             Ok(status) if is_rolled_back(&status) && self.is_above_safe_point().await => {
-                Ok(Outcome::Aborted)
+                Ok(Outcome::Aborted(None))
             }
             _ => Err(Error::Undetermined {
                 address: self.session.cluster.address().to_string(),

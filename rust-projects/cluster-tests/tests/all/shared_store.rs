@@ -262,6 +262,34 @@ fn pipeline_of_slow_scripts_lets_other_clients_write() {
 }
 
 #[test]
+fn script_that_keeps_conflicting_lets_other_clients_write() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
+    let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
+    let replies = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut hot = connect(port);
+            while !stop.load(SeqCst) {
+                call(&mut hot, &["INCR", "hot"]);
+            }
+        });
+        until("the key is being written", || {
+            (call(&mut other, &["GET", "hot"]) != Reply::Null).then_some(())
+        });
+        slow.send(&["EVAL", script, "2", "x", "y"].map(str::as_bytes))
+            .unwrap();
+        slow.flush().unwrap();
+        let replies = [(); 5].map(|()| pipeline(&mut other, &["MSET a 1 b 2"]));
+        stop.store(true, SeqCst);
+        replies
+    });
+    assert_eq!(replies, [const { Some(Reply::OK) }; 5]);
+    // The others have not waited until the script failed.
+    assert_eq!(slow.receive().unwrap(), Reply::Integer(1));
+}
+
+#[test]
 fn transaction_does_not_keep_keys_that_are_too_long() {
     let cluster = cluster(1);
     let (_server, port) = server(&cluster);

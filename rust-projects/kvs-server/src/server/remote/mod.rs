@@ -190,7 +190,7 @@ impl Server {
     fn remove_expired_keys(&self, mut since: StoreTime) -> commands::Result<()> {
         loop {
             let mut is_repeated = false;
-            let swept = self.engine.transact(|view| -> commands::Result<_> {
+            let swept = self.engine.transact(|view, _| -> commands::Result<_> {
                 if std::mem::replace(&mut is_repeated, true) {
                     return Ok(Default::default());
                 }

@@ -2,6 +2,8 @@
 //!
 //! A task goes to a queue that depends on its first key. So the writes of one key do not conflict within a server, and the keys of a
 //! transaction usually lie in one region, where it commits in one phase.
+//!
+//! A task whose key other transactions keep writing would make all tasks of its transaction fail. So it moves to a queue for such tasks.
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -14,7 +16,7 @@ use tokio::runtime::Handle;
 use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
 
 use super::Server;
-use super::transaction::{Done, Task, execute};
+use super::transaction::{Conflict, Done, Task, execute};
 
 /// Number of queues for the reads of one region, and also for its writes.
 const QUEUES_PER_REGION: u64 = 2;
@@ -26,10 +28,22 @@ const TRANSACTION_BYTES: usize = 32 << 20;
 const MIN_TRANSACTIONS: usize = 8;
 /// Maximum time for which a transaction waits until fewer transactions run.
 const MAX_PERMIT_WAIT: Duration = Duration::from_secs(1);
+/// Time since the arrival of a transaction's first job after which a conflict moves the jobs that have caused it to another queue.
+const MAX_CONFLICT_WAIT: Duration = Duration::from_millis(100);
+/// Number of queues for the jobs that have caused conflicts.
+const CONFLICT_QUEUES: u64 = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq, Hash)]
+enum Kind {
+    Reads,
+    Writes,
+    /// Writes that have caused conflicts.
+    Conflicts,
+}
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
-    writes: bool,
+    kind: Kind,
     /// `None` for tasks without keys, which may be slow, for writes of several keys, and for keys whose region is not known yet.
     region: Option<u64>,
     number: u64,
@@ -110,10 +124,21 @@ fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
         ),
     };
     QueueId {
-        writes,
+        kind: if writes { Kind::Writes } else { Kind::Reads },
         region,
         number,
     }
+}
+
+/// Appends `job` to a queue. Starts the queue's thread if it has none.
+fn enqueue(server: &Arc<Server>, id: QueueId, job: Job) {
+    let mut queues = server.queues.lock();
+    let queue = queues.entry(id).or_insert_with(|| {
+        let server = Arc::clone(server);
+        tokio::task::spawn_blocking(move || serve(&server, id));
+        VecDeque::new()
+    });
+    queue.push_back(job);
 }
 
 /// Executes the first of `tasks`, which must exist, and possibly further ones. Returns their results; `None` if the transaction has panicked.
@@ -124,20 +149,13 @@ pub(super) async fn submit(
 ) -> Option<Vec<Done>> {
     let id = queue_of(server, client.id(), &tasks[0]);
     let (results, receiver) = oneshot::channel();
-    {
-        let mut queues = server.queues.lock();
-        let queue = queues.entry(id).or_insert_with(|| {
-            let server = Arc::clone(server);
-            tokio::task::spawn_blocking(move || serve(&server, id));
-            VecDeque::new()
-        });
-        queue.push_back(Job {
-            tasks: tasks.iter().map(Arc::downgrade).collect(),
-            client: Arc::downgrade(client),
-            queued_at: Instant::now(),
-            results,
-        });
-    }
+    let job = Job {
+        tasks: tasks.iter().map(Arc::downgrade).collect(),
+        client: Arc::downgrade(client),
+        queued_at: Instant::now(),
+        results,
+    };
+    enqueue(server, id, job);
     receiver.await.ok()
 }
 
@@ -155,7 +173,7 @@ fn tasks_of(jobs: &mut Vec<Job>) -> Vec<(Arc<Task>, Duration)> {
 }
 
 /// Executes transactions until the queue is empty.
-fn serve(server: &Server, id: QueueId) {
+fn serve(server: &Arc<Server>, id: QueueId) {
     loop {
         let mut jobs = server.queues.take(id);
         if jobs.is_empty() {
@@ -175,20 +193,14 @@ fn serve(server: &Server, id: QueueId) {
         if tasks.is_empty() {
             continue;
         }
-        // A panic must not block the queue for ever. It closes the connections of this transaction.
-        let Ok(results) = catch_unwind(AssertUnwindSafe(|| execute(server, &tasks))) else {
-            continue;
+        let give_up_at = (id.kind == Kind::Writes).then(|| jobs[0].queued_at + MAX_CONFLICT_WAIT);
+        let postponed = match catch_unwind(AssertUnwindSafe(|| execute(server, &tasks, give_up_at)))
+        {
+            Ok(Ok(results)) => finish(jobs, results),
+            Ok(Err(conflict)) => move_conflicting(server, jobs, &conflict),
+            // A panic must not block the queue for ever. It closes the connections of this transaction.
+            Err(_) => continue,
         };
-        let (mut results, mut postponed) = (results.into_iter(), Vec::new());
-        for job in jobs {
-            match results.len() {
-                0 => postponed.push(job),
-                _ => {
-                    let own = results.by_ref().take(job.tasks.len()).collect();
-                    job.finish(own);
-                }
-            }
-        }
         if let Some(queue) = server.queues.lock().get_mut(&id) {
             postponed
                 .into_iter()
@@ -196,6 +208,39 @@ fn serve(server: &Server, id: QueueId) {
                 .for_each(|job| queue.push_front(job));
         }
     }
+}
+
+/// Passes `results` to the first jobs. Returns the other jobs.
+fn finish(jobs: Vec<Job>, results: Vec<Done>) -> Vec<Job> {
+    let (mut results, mut postponed) = (results.into_iter(), Vec::new());
+    for job in jobs {
+        match results.len() {
+            0 => postponed.push(job),
+            _ => {
+                let own = results.by_ref().take(job.tasks.len()).collect();
+                job.finish(own);
+            }
+        }
+    }
+    postponed
+}
+
+/// Moves the jobs that have caused `conflict` to the queue for its key. Returns the other jobs.
+fn move_conflicting(server: &Arc<Server>, jobs: Vec<Job>, conflict: &Conflict) -> Vec<Job> {
+    let id = QueueId {
+        kind: Kind::Conflicts,
+        region: None,
+        number: u64::from(crc32fast::hash(&conflict.key)) % CONFLICT_QUEUES,
+    };
+    let (mut own_tasks, mut others) = (0..0, Vec::new());
+    for job in jobs {
+        own_tasks = own_tasks.end..own_tasks.end + job.tasks.len();
+        match conflict.tasks.range(own_tasks.clone()).next() {
+            Some(_) => enqueue(server, id, job),
+            None => others.push(job),
+        }
+    }
+    others
 }
 
 #[cfg(test)]

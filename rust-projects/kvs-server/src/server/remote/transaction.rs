@@ -3,7 +3,7 @@
 //! A transaction that writes also locks the keys that it has only read. Under snapshot isolation alone, two transactions could each miss
 //! the write of the other one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -121,7 +121,7 @@ impl Done {
                 "CLUSTERDOWN the store does not answer ({cause}); nothing was changed"
             )),
             Error::Contended { .. } => Reply::error(
-                "BUSY other servers keep writing the same keys; nothing was changed, try again",
+                "BUSY other clients keep writing the same keys; nothing was changed, try again",
             ),
             Error::Undetermined { cause, .. } => Reply::error(format!(
                 "UNKNOWN outcome: the store stopped answering during the commit ({cause}); read the keys before you try again"
@@ -142,58 +142,94 @@ impl Done {
     }
 }
 
+/// The reason why a transaction was given up: other transactions keep writing one of its keys. No task has taken effect.
+pub(super) struct Conflict {
+    pub(super) key: Bytes,
+    /// The indexes of the tasks that use the key.
+    pub(super) tasks: BTreeSet<usize>,
+}
+
 /// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
-/// comes with the time for which it has waited.
-pub(super) fn execute(server: &Server, tasks: &[(Arc<Task>, Duration)]) -> Vec<Done> {
-    let mut count = tasks.len();
-    let result = server.engine.transact(|view| {
-        server.attempts.add(1);
-        let accepted = tasks
-            .iter()
-            .filter(|(task, waited)| !task.is_refused(*waited));
-        let is_behind = tasks.iter().any(|(_, waited)| *waited > FULL_TIME);
-        let reader =
-            TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()), is_behind);
-        let mut transaction = Transaction {
-            server,
-            view,
-            reader: &reader,
-            overlay: Overlay::new(&reader),
-            changes: Changes::default(),
-            bytes: 0,
-            slow_time: Duration::ZERO,
-        };
-        let mut results = Vec::new();
-        for (task, waited) in tasks {
-            results.push(match transaction.add(task, *waited) {
-                Ok(reply) => Done {
-                    reply,
-                    at: Some((view.timestamp(), transaction.now())),
-                    is_too_large: false,
-                },
-                // The other tasks would wait as long again, one after the other.
-                Err(
-                    error @ commands::Error::Storage(
-                        Error::Unreachable { .. } | Error::Contended { .. },
-                    ),
-                ) => {
-                    return Err(error);
-                }
-                Err(error) => Done::failed(&error),
-            });
-            if transaction.is_full() {
-                break;
+/// comes with the time for which it has waited. From the time `give_up_at` on, returns a conflict instead of repeating the transaction.
+pub(super) fn execute(
+    server: &Server,
+    tasks: &[(Arc<Task>, Duration)],
+    give_up_at: Option<Instant>,
+) -> Result<Vec<Done>, Conflict> {
+    let mut used_keys: Vec<Vec<Bytes>> = Vec::new();
+    let result = server.engine.transact(|view, conflict| {
+        if let Some(key) = conflict
+            && give_up_at.is_some_and(|at| Instant::now() >= at)
+        {
+            let users = (0..used_keys.len()).filter(|&at| used_keys[at].contains(&key));
+            let tasks: BTreeSet<_> = users.collect();
+            if !tasks.is_empty() {
+                return Ok((Err(Conflict { key, tasks }), Changes::default()));
             }
         }
-        count = results.len();
-        Ok((results, transaction.changes))
+        let (results, changes);
+        (results, changes, used_keys) = attempt(server, view, tasks)?;
+        Ok((Ok(results), changes))
     });
     server.transactions.add(1);
     result.unwrap_or_else(|error| {
         let is_unknown = matches!(error, commands::Error::Storage(Error::Undetermined { .. }));
         server.unknown_outcomes.add(is_unknown.into());
-        (0..count).map(|_| Done::failed(&error)).collect()
+        let count = match used_keys.len() {
+            0 => tasks.len(),
+            executed => executed,
+        };
+        Ok((0..count).map(|_| Done::failed(&error)).collect())
     })
+}
+
+/// Executes as many of `tasks` on `view` as fit into one transaction. Returns their results, their changes, and the keys that each one uses.
+fn attempt(
+    server: &Server,
+    view: &View,
+    tasks: &[(Arc<Task>, Duration)],
+) -> commands::Result<(Vec<Done>, Changes, Vec<Vec<Bytes>>)> {
+    server.attempts.add(1);
+    let accepted = tasks
+        .iter()
+        .filter(|(task, waited)| !task.is_refused(*waited));
+    let is_behind = tasks.iter().any(|(_, waited)| *waited > FULL_TIME);
+    let reader =
+        TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()), is_behind);
+    let mut transaction = Transaction {
+        server,
+        view,
+        reader: &reader,
+        overlay: Overlay::new(&reader),
+        changes: Changes::default(),
+        bytes: 0,
+        slow_time: Duration::ZERO,
+    };
+    let (mut results, mut used_keys) = (Vec::new(), Vec::new());
+    for (task, waited) in tasks {
+        let mut keys = Vec::new();
+        results.push(match transaction.add(task, *waited, &mut keys) {
+            Ok(reply) => Done {
+                reply,
+                at: Some((view.timestamp(), transaction.now())),
+                is_too_large: false,
+            },
+            // The other tasks would wait as long again, one after the other.
+            Err(
+                error @ commands::Error::Storage(
+                    Error::Unreachable { .. } | Error::Contended { .. },
+                ),
+            ) => {
+                return Err(error);
+            }
+            Err(error) => Done::failed(&error),
+        });
+        used_keys.push(keys);
+        if transaction.is_full() {
+            break;
+        }
+    }
+    Ok((results, transaction.changes, used_keys))
 }
 
 /// Returns the context for commands that read from `reader`.
@@ -240,8 +276,13 @@ impl Transaction<'_, '_> {
             || self.changes.writes.len() + self.changes.locks.len() >= FULL_KEYS
     }
 
-    /// Executes a task, and adds its changes. After an error, the transaction is unchanged.
-    fn add(&mut self, task: &Task, waited: Duration) -> commands::Result<Reply> {
+    /// Executes a task, and adds its changes. Appends the keys that it writes or locks to `keys`. After an error, the transaction is unchanged.
+    fn add(
+        &mut self,
+        task: &Task,
+        waited: Duration,
+        keys: &mut Vec<Bytes>,
+    ) -> commands::Result<Reply> {
         if task.is_refused(waited) {
             return Ok(commands::overload_refusal());
         }
@@ -270,6 +311,7 @@ impl Transaction<'_, '_> {
             batch.ops().iter().map(keyspace::op_bytes).sum::<usize>() + reply.memory_bytes();
         self.bytes += changes.locks.iter().map(Bytes::len).sum::<usize>();
         self.overlay.apply(batch.ops());
+        keys.extend(changes.writes.keys().chain(&changes.locks).cloned());
         self.changes.writes.extend(changes.writes);
         self.changes.locks.extend(changes.locks);
         Ok(reply)
