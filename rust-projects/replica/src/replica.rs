@@ -148,7 +148,7 @@ impl Replica {
             scripts: ScriptQueue::default(),
             decided: Decided::default(),
             disks: Disks::default(),
-            upkeep: Maintenance::new(&core, now.time),
+            upkeep: Maintenance::new(&core, machine.version(), now.time),
             core,
             settings,
             now,

@@ -1,5 +1,6 @@
 //! Regular maintenance: deletes expired keys, makes the engine's data durable, compacts the log and compares the replicas' hashes.
 
+use commands::Version;
 use commands::clock::SAVE_INTERVAL_MS;
 use raft::{Core, Entry, Index, Input, LogId, Time};
 
@@ -35,8 +36,8 @@ pub(crate) struct Maintenance {
 }
 
 impl Maintenance {
-    /// Creates the state for a server that starts with the log of `core`.
-    pub(crate) fn new(core: &Core, now: Time) -> Self {
+    /// Creates the state for a server that starts with the log of `core`, and with a state of this cluster `version`.
+    pub(crate) fn new(core: &Core, version: Version, now: Time) -> Self {
         let applied = core.applied();
         let entries = core.entries().filter(|entry| entry.id.index <= applied);
         let log_bytes = entries.map(Entry::size).sum();
@@ -50,7 +51,8 @@ impl Maintenance {
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
             flushed: 0,
-            trim_to: None,
+            // Release 0.1 executed requests that are now refused as too large. Without the first entry, a new member gets a snapshot instead.
+            trim_to: (version == Version::V0_1 && applied > 0).then_some(1),
             log_bytes,
             kept: Vec::new(),
         }

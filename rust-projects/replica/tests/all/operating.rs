@@ -500,6 +500,22 @@ fn cluster_version_rises_when_the_last_server_is_upgraded() {
 }
 
 #[test]
+fn server_that_joins_after_an_upgrade_does_not_apply_the_entries_of_release_0_1() {
+    let mut cluster = Cluster::new(|old| old.member = Some(old_member(old.raft.id)));
+    let upgraded = |new: &mut Settings| new.member = Some(member(new.raft.id));
+    cluster.set("old");
+    let written = cluster.servers[&cluster.leader()].machine().applied().index;
+    for node in 1..=3 {
+        cluster.restart(node, upgraded);
+        cluster.pass(2000);
+    }
+    cluster.order(Order::Add(4, member(4)));
+    cluster.start(4, &Configuration::default(), upgraded);
+    cluster.pass(1000);
+    assert!(cluster.servers[&4].core().compacted().index >= written);
+}
+
+#[test]
 fn server_older_than_the_cluster_version_cannot_join() {
     let refused = founded_by(3).order(Order::Add(4, old_member(4)));
     let too_old = MembershipError::TooOld(4, Version::LATEST);
