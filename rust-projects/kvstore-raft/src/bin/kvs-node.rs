@@ -140,7 +140,7 @@ async fn dev(dev: Dev, log_level: &str) -> ExitCode {
     match dev.run(log_level, stop()).await {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            command_line::print_to_stderr(format_args!("kvs-node: {error}"));
+            command_line::print_last_error(format_args!("kvs-node: {error}"));
             ExitCode::FAILURE
         }
     }
