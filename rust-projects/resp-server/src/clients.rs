@@ -106,6 +106,22 @@ impl Clients {
         }
     }
 
+    /// Returns true while all connections together use more memory than the budget allows.
+    pub fn is_budget_exceeded(&self) -> bool {
+        self.stats.memory_bytes.load(Ordering::SeqCst) > self.config.options.client_memory_bytes()
+    }
+
+    /// Waits until the memory of all connections fits into the budget.
+    pub async fn wait_for_memory(&self) {
+        while self.is_budget_exceeded() {
+            // Create the future before the second check. Otherwise, a notification between these two steps would be missed.
+            let freed = self.memory_freed.notified();
+            if self.is_budget_exceeded() {
+                freed.await;
+            }
+        }
+    }
+
     /// Adds a connection, which `task` serves.
     pub(crate) fn insert(&self, client: Arc<Client>, task: AbortHandle) {
         let entry = Entry {
@@ -292,21 +308,14 @@ impl Client {
         }
     }
 
-    /// Returns true while all connections together use more memory than the budget allows.
+    /// See [`Clients::is_budget_exceeded`].
     pub fn is_budget_exceeded(&self) -> bool {
-        self.clients.stats.memory_bytes.load(Ordering::SeqCst)
-            > self.clients.config.options.client_memory_bytes()
+        self.clients.is_budget_exceeded()
     }
 
-    /// Waits until the memory of all connections fits into the budget.
+    /// See [`Clients::wait_for_memory`].
     pub async fn wait_for_memory(&self) {
-        while self.is_budget_exceeded() {
-            // Create the future before the second check. Otherwise, a notification between these two steps would be missed.
-            let freed = self.clients.memory_freed.notified();
-            if self.is_budget_exceeded() {
-                freed.await;
-            }
-        }
+        self.clients.wait_for_memory().await;
     }
 
     /// Marks the connection as authenticated, so that new connections cannot take its place.

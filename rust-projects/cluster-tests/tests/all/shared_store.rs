@@ -193,58 +193,56 @@ fn replies_about_the_server_in_a_transaction_are_limited() {
     assert_eq!(replies[401], Reply::Integer(2));
 }
 
-#[test]
+/// Runs `prepare` on a server with a budget of 64 MiB. Then sends `command` for a key in each of 40 regions at once, from two connections each.
+/// The command gets `further_keys` too. Returns the server's peak memory in MiB.
 #[cfg(target_os = "linux")]
-fn large_replies_to_many_connections_count_towards_the_budget() {
-    let cluster = cluster(1);
-    let port = free_ports(1).start;
-    let mut command = server_command(&cluster, port);
-    command.arg("--max-client-memory-mib=64");
-    let server = Process::start(command).unwrap();
-    let mut clients = Vec::from_iter((0..100).map(|_| connect(port)));
-    pipeline(&mut clients[0], &["SETRANGE large 7000000 x"]).unwrap();
-    let request = ["MGET", "large", "large", "large", "large"].map(str::as_bytes);
-    for client in &mut clients {
-        client.send(&request).unwrap();
-        client.flush().unwrap();
-    }
-    // The server closes most of the connections.
-    clients.iter_mut().for_each(|client| drop(client.receive()));
-    let peak = memory_bytes(server.id(), "VmHWM");
-    assert!(peak < 500 << 20, "{peak}");
-}
-
-#[test]
-#[cfg(target_os = "linux")]
-fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
+fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
     let regions = || (10..50).map(|number| number.to_string());
     let splits = regions().map(|key| format!("--split-at=keyproof/shop%00r{key}"));
     let cluster = Cluster::start_with(1, splits.collect());
     cluster.engine("shop");
     let port = free_ports(1).start;
-    let mut command = server_command(&cluster, port);
-    command.arg("--max-client-memory-mib=64");
-    let server = Process::start(command).unwrap();
-    let mut clients = Vec::from_iter(regions().map(|key| (key, connect(port))));
-    let large = Vec::from_iter((0..250).map(|number| format!("z{number}")));
-    for key in &large {
-        call(&mut clients[0].1, &["SET", key, &"x".repeat(65_000)]);
-    }
+    let mut server = server_command(&cluster, port);
+    server.arg("--max-client-memory-mib=64");
+    let server = Process::start(server).unwrap();
+    let prepare = Vec::from_iter(prepare.iter().map(String::as_str));
+    pipeline(&mut connect(port), &prepare).unwrap();
+    let keys = regions().chain(regions());
+    let mut clients = Vec::from_iter(keys.map(|key| (key, connect(port))));
     // A task gets the queue of its region only if the server knows this region.
     for (key, client) in &mut clients {
         call(client, &["GET", key]);
     }
     for (key, client) in &mut clients {
-        let keys = large.iter().map(String::as_bytes);
-        let request = [b"EXISTS", key.as_bytes()].into_iter().chain(keys);
-        client.send(&Vec::from_iter(request)).unwrap();
+        let request = [&[command, key], further_keys].concat();
+        let request = Vec::from_iter(request.into_iter().map(str::as_bytes));
+        client.send(&request).unwrap();
         client.flush().unwrap();
     }
+    // The server closes connections that exceed the budget.
     for (_, client) in &mut clients {
-        client.receive().unwrap();
+        drop(client.receive());
     }
-    let peak = memory_bytes(server.id(), "VmHWM");
-    assert!(peak < 400 << 20, "{peak}");
+    memory_bytes(server.id(), "VmHWM") >> 20
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn large_replies_to_many_connections_count_towards_the_budget() {
+    let peak = peak_mib(&["SETRANGE large 7000000 x".into()], "MGET", &["large"; 4]);
+    assert!(peak < 400, "{peak}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
+    let keys = Vec::from_iter((0..250).map(|number| format!("z{number}")));
+    let sets = keys
+        .iter()
+        .map(|key| format!("SET {key} {}", "x".repeat(65_000)));
+    let keys = Vec::from_iter(keys.iter().map(String::as_str));
+    let peak = peak_mib(&Vec::from_iter(sets), "EXISTS", &keys);
+    assert!(peak < 400, "{peak}");
 }
 
 #[test]

@@ -7,8 +7,10 @@
 //! ```
 
 mod handler;
+mod memory;
 mod queues;
 mod reader;
+mod threads;
 mod transaction;
 
 use std::sync::Arc;
@@ -24,8 +26,9 @@ use tokio::net::TcpSocket;
 
 use super::{Config, ServerError, TASKS_TIMEOUT};
 use handler::RemoteHandler;
+use memory::LargeReads;
 use queues::Queues;
-use reader::TransactionReader;
+use reader::{Prefetch, TransactionReader};
 
 /// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a dead server's locks.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -51,6 +54,7 @@ struct Server {
     max_reply_bytes: usize,
     local: commands::LocalState,
     queues: Queues,
+    large_reads: LargeReads,
     /// Number of transactions that were started, including those that only read and those that were repeated.
     attempts: Counter,
     /// Number of transactions that have ended.
@@ -82,7 +86,8 @@ pub(super) fn run(
     let served = runtime.block_on(async {
         let stop = resp_server::stop_signal().map_err(ServerError::Start)?;
         let (listener, addr) = super::listen(socket, config.addr, "--addr")?;
-        let server = Arc::new(Server::new(engine, config, addr.port()));
+        let server =
+            Arc::new(Server::new(engine, config, addr.port()).map_err(ServerError::Start)?);
         if server.clock.is_none() {
             server.start_expiry()?;
         }
@@ -125,14 +130,17 @@ fn spawn_loop(
 }
 
 impl Server {
-    fn new(engine: TikvEngine, config: &Config, port: u16) -> Self {
+    fn new(engine: TikvEngine, config: &Config, port: u16) -> std::io::Result<Self> {
         let (limits, test) = (engine.limits(), config.store_test);
         // The chunks of a value are separate records, so only the size of a transaction limits the value.
         let value_bytes = config.max_value_bytes.min(limits.batch_bytes / 8 * 7);
-        Self {
+        let clients = Arc::new(Clients::new(config.for_connections(port), Arc::default()));
+        let budget_bytes = config.clients.client_memory_bytes();
+        Ok(Self {
             engine,
             clock: test.map(|test| test.clock),
-            clients: Arc::new(Clients::new(config.for_connections(port), Arc::default())),
+            large_reads: LargeReads::new(budget_bytes, Arc::clone(&clients)),
+            clients,
             limits: Limits {
                 value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,
                 batch_bytes: test.map_or(limits.batch_bytes, |test| test.batch_bytes),
@@ -142,12 +150,12 @@ impl Server {
                 test.reply_bytes
             }),
             local: commands::LocalState::default(),
-            queues: Queues::new(config.clients.client_memory_bytes()),
+            queues: Queues::new(memory::start_threads(budget_bytes)?),
             attempts: Counter::default(),
             transactions: Counter::default(),
             unknown_outcomes: Counter::default(),
             expired_keys: Counter::default(),
-        }
+        })
     }
 
     fn exec_size(&self) -> ExecSize {
@@ -195,7 +203,7 @@ impl Server {
                     return Ok(Default::default());
                 }
                 let (reader, mut batch) = (
-                    TransactionReader::new(view, std::iter::empty(), false),
+                    TransactionReader::new(view, std::iter::empty(), Prefetch::Many, &|_| true),
                     Batch::new(),
                 );
                 let swept = keyspace::expire_since(

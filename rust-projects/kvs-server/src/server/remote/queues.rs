@@ -12,22 +12,17 @@ use std::time::{Duration, Instant};
 
 use resp_server::overload::MAX_WAIT;
 use resp_server::{Client, Memory};
-use tokio::runtime::Handle;
-use tokio::sync::{Semaphore, SemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 
 use super::Server;
+use super::memory::Place;
+use super::threads::{Thread, Threads};
 use super::transaction::{Conflict, Done, Task, execute};
 
 /// Number of queues for the reads of one region, and also for its writes.
 const QUEUES_PER_REGION: u64 = 2;
 /// Number of tasks at which a transaction takes no further job from its queue.
 const FULL_TASKS: usize = 512;
-/// Approximate memory for the values that one transaction fetches, in bytes.
-const TRANSACTION_BYTES: usize = 32 << 20;
-/// Number of transactions that may run at the same time even with a small memory budget.
-const MIN_TRANSACTIONS: usize = 8;
-/// Maximum time for which a transaction waits until fewer transactions run.
-const MAX_PERMIT_WAIT: Duration = Duration::from_secs(1);
 /// Time since the arrival of a transaction's first job after which a conflict moves the jobs that have caused it to another queue.
 const MAX_CONFLICT_WAIT: Duration = Duration::from_millis(100);
 /// Number of queues for the jobs that have caused conflicts.
@@ -71,32 +66,24 @@ impl Job {
 }
 
 pub(super) struct Queues {
-    /// The queues that have a thread, with their waiting jobs.
+    /// The queues that have a thread or wait for one, with their waiting jobs.
     jobs: Mutex<HashMap<QueueId, VecDeque<Job>>>,
-    /// Limits the number of running transactions, so that their memory does not grow with the number of regions.
-    running: Semaphore,
+    threads: Arc<Threads>,
 }
 
 impl Queues {
-    /// Creates the queues of a server whose clients may use `memory_bytes` bytes.
-    pub(super) fn new(memory_bytes: usize) -> Self {
+    pub(super) fn new(threads: Arc<Threads>) -> Self {
         Self {
             jobs: Mutex::default(),
-            running: Semaphore::new((memory_bytes / TRANSACTION_BYTES).max(MIN_TRANSACTIONS)),
+            threads,
         }
-    }
-
-    /// Waits until another transaction may run. Returns `None` after [`MAX_PERMIT_WAIT`].
-    async fn permit(&self) -> Option<SemaphorePermit<'_>> {
-        let permit = tokio::time::timeout(MAX_PERMIT_WAIT, self.running.acquire());
-        permit.await.ok()?.ok()
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, VecDeque<Job>>> {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Takes the jobs for the next transaction. Removes the queue if it is empty.
+    /// Takes the jobs for the next transaction.
     fn take(&self, id: QueueId) -> Vec<Job> {
         let (mut queues, mut jobs, mut tasks) = (self.lock(), Vec::new(), 0);
         while tasks < FULL_TASKS
@@ -105,10 +92,19 @@ impl Queues {
             tasks += job.tasks.len();
             jobs.push(job);
         }
-        if jobs.is_empty() {
+        jobs
+    }
+
+    /// Puts `jobs` back to the front of their queue. Removes the queue and returns false if it is empty.
+    fn put_back(&self, id: QueueId, jobs: Vec<Job>) -> bool {
+        let mut queues = self.lock();
+        let queue = queues.entry(id).or_default();
+        jobs.into_iter().rev().for_each(|job| queue.push_front(job));
+        let has_jobs = !queue.is_empty();
+        if !has_jobs {
             queues.remove(&id);
         }
-        jobs
+        has_jobs
     }
 }
 
@@ -130,12 +126,13 @@ fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
     }
 }
 
-/// Appends `job` to a queue. Starts the queue's thread if it has none.
+/// Appends `job` to a queue. If the queue is new, asks for a thread.
 fn enqueue(server: &Arc<Server>, id: QueueId, job: Job) {
     let mut queues = server.queues.lock();
     let queue = queues.entry(id).or_insert_with(|| {
-        let server = Arc::clone(server);
-        tokio::task::spawn_blocking(move || serve(&server, id));
+        let own = Arc::clone(server);
+        let step = move |thread| own.queues.put_back(id, serve(&own, id, thread));
+        server.queues.threads.repeat(step);
         VecDeque::new()
     });
     queue.push_back(job);
@@ -172,41 +169,28 @@ fn tasks_of(jobs: &mut Vec<Job>) -> Vec<(Arc<Task>, Duration)> {
     tasks
 }
 
-/// Executes transactions until the queue is empty.
-fn serve(server: &Arc<Server>, id: QueueId) {
-    loop {
-        let mut jobs = server.queues.take(id);
-        if jobs.is_empty() {
-            return;
+/// Executes one transaction with the first jobs of a queue. Returns the jobs that it has taken but not executed.
+fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
+    server.large_reads.wait_for_memory();
+    let mut jobs = server.queues.take(id);
+    let mut tasks = tasks_of(&mut jobs);
+    if thread == Thread::Spare {
+        // Treat the tasks as late, so that only the cheap ones are executed.
+        for (_, waited) in &mut tasks {
+            *waited = (*waited).max(MAX_WAIT + Duration::from_millis(1));
         }
-        if let Some(client) = jobs.iter().find_map(|job| job.client.upgrade()) {
-            Handle::current().block_on(client.wait_for_memory());
-        }
-        let permit = Handle::current().block_on(server.queues.permit());
-        let mut tasks = tasks_of(&mut jobs);
-        if permit.is_none() {
-            // The running transactions may wait for locks or for a failed region. Let cheap tasks pass them, as if they were late.
-            for (_, waited) in &mut tasks {
-                *waited = (*waited).max(MAX_WAIT + MAX_PERMIT_WAIT);
-            }
-        }
-        if tasks.is_empty() {
-            continue;
-        }
-        let give_up_at = (id.kind == Kind::Writes).then(|| jobs[0].queued_at + MAX_CONFLICT_WAIT);
-        let postponed = match catch_unwind(AssertUnwindSafe(|| execute(server, &tasks, give_up_at)))
-        {
-            Ok(Ok(results)) => finish(jobs, results),
-            Ok(Err(conflict)) => move_conflicting(server, jobs, &conflict),
-            // A panic must not block the queue for ever. It closes the connections of this transaction.
-            Err(_) => continue,
-        };
-        if let Some(queue) = server.queues.lock().get_mut(&id) {
-            postponed
-                .into_iter()
-                .rev()
-                .for_each(|job| queue.push_front(job));
-        }
+    }
+    let Some(first) = jobs.first() else {
+        return jobs;
+    };
+    let give_up_at = (id.kind == Kind::Writes).then(|| first.queued_at + MAX_CONFLICT_WAIT);
+    let place = Place::new();
+    let transaction = || execute(server, &tasks, thread, &place, give_up_at);
+    match catch_unwind(AssertUnwindSafe(transaction)) {
+        Ok(Ok(results)) => finish(jobs, results),
+        Ok(Err(conflict)) => move_conflicting(server, jobs, &conflict),
+        // A panic must not block the queue for ever. It closes the connections of this transaction.
+        Err(_) => Vec::new(),
     }
 }
 

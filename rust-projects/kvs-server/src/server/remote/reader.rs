@@ -23,9 +23,24 @@ const SHORT_REQUESTS: usize = 256;
 pub(super) const CHEAP_REQUESTS: usize = 16;
 /// Reading this many bytes counts as one request.
 const BYTES_PER_REQUEST: usize = 16 << 10;
+/// Number of bytes above which the reads of a task are large.
+const LARGE_READ_BYTES: usize = 4 << 20;
+
+/// How many of the expected keys a reader fetches together.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Prefetch {
+    Many,
+    /// For a server that is behind with its tasks: the reader looks at the size of a few values before it fetches many.
+    FewAtFirst,
+    /// For a transaction that must need little memory.
+    Few,
+}
 
 pub(super) struct TransactionReader<'a> {
     view: &'a View,
+    prefetch: Prefetch,
+    /// Waits, at most until a deadline, until a large read may continue. Returns false if it may not.
+    admit_large: &'a (dyn Fn(Instant) -> bool + Sync),
     state: Mutex<State<'a>>,
 }
 
@@ -50,17 +65,21 @@ struct Requests {
     /// Number of requests above which the task is long.
     max_short: usize,
     deadline: Option<Instant>,
+    /// Size of the keys and values that the task has read. The head of a large value counts for all its chunks.
+    bytes: usize,
+    /// True if the task has waited in vain to continue a large read.
+    is_refused: bool,
 }
 
 impl Requests {
     fn new(now: Instant, max_time: Duration) -> Self {
         Self {
-            count: 0,
             max_short: match max_time.is_zero() {
                 true => CHEAP_REQUESTS,
                 false => SHORT_REQUESTS,
             },
             deadline: Some(now + max_time),
+            ..Self::default()
         }
     }
 
@@ -70,8 +89,9 @@ impl Requests {
 
     /// Counts the bytes of a value. The head of a large value counts for all its chunks.
     fn add_value(&mut self, key: &[u8], value: &Bytes) {
-        self.count +=
-            keyspace::chunked_len_in(key, value).unwrap_or(value.len()) / BYTES_PER_REQUEST;
+        let bytes = keyspace::chunked_len_in(key, value).unwrap_or(value.len());
+        self.count += bytes / BYTES_PER_REQUEST;
+        self.bytes += key.len() + bytes;
     }
 
     /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
@@ -90,19 +110,25 @@ impl Requests {
 }
 
 impl<'a> TransactionReader<'a> {
-    /// Creates a reader. If the server `is_behind` with its tasks, the reader looks at the size of a few values before it fetches many.
+    /// Creates a reader that fetches the `expected` keys in advance.
     pub(super) fn new(
         view: &'a View,
         expected: impl Iterator<Item = Bytes> + Send + 'a,
-        is_behind: bool,
+        prefetch: Prefetch,
+        admit_large: &'a (dyn Fn(Instant) -> bool + Sync),
     ) -> Self {
         Self {
             view,
+            prefetch,
+            admit_large,
             state: Mutex::new(State {
                 cache: HashMap::new(),
                 cached_bytes: 0,
                 expected: Box::new(expected),
-                fetch_keys: if is_behind { FEW_KEYS } else { FETCH_KEYS },
+                fetch_keys: match prefetch {
+                    Prefetch::Many => FETCH_KEYS,
+                    Prefetch::FewAtFirst | Prefetch::Few => FEW_KEYS,
+                },
                 heads: BTreeSet::new(),
                 requests: Requests::default(),
                 fetched_bytes: 0,
@@ -122,7 +148,16 @@ impl<'a> TransactionReader<'a> {
 
     /// Returns true if the tasks have read more than the reader can keep.
     pub(super) fn is_full(&self) -> bool {
-        lock(&self.state).fetched_bytes > MAX_CACHED_BYTES
+        let max_bytes = match self.prefetch {
+            Prefetch::Few => FULL_BYTES,
+            Prefetch::Many | Prefetch::FewAtFirst => MAX_CACHED_BYTES,
+        };
+        lock(&self.state).fetched_bytes > max_bytes
+    }
+
+    /// Returns true if the current task has failed because too many large reads were running.
+    pub(super) fn is_refused_task(&self) -> bool {
+        lock(&self.state).requests.is_refused
     }
 
     /// Counts a request for each `FETCH_KEYS` items of a scan, before it fetches them.
@@ -175,7 +210,9 @@ impl Reader for TransactionReader<'_> {
             let values = self
                 .view
                 .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
-            state.fetch_keys = keys_that_fit(&values);
+            if self.prefetch != Prefetch::Few {
+                state.fetch_keys = keys_that_fit(&values);
+            }
             for (key, value) in keys.into_iter().zip(values) {
                 let bytes =
                     key.len() + value.as_ref().map_or(0, Bytes::len) + size_of::<[Bytes; 2]>();
@@ -187,6 +224,12 @@ impl Reader for TransactionReader<'_> {
         let value = state.cache[&key].clone();
         if let Some(value) = &value {
             state.requests.add_value(&key, value);
+        }
+        if state.requests.bytes > LARGE_READ_BYTES
+            && !state.requests.deadline.is_none_or(self.admit_large)
+        {
+            state.requests.is_refused = true;
+            return Err(Error::TooSlow);
         }
         // With more heads, a transaction cannot write anyway.
         if Database::of_value_key(&key).is_some() && state.heads.len() <= MAX_BATCH_KEYS {

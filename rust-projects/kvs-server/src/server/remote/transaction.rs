@@ -16,7 +16,9 @@ use storage::{Batch, Error, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
 use wire::Reply;
 
-use super::reader::{CHEAP_REQUESTS, TransactionReader};
+use super::memory::Place;
+use super::reader::{CHEAP_REQUESTS, Prefetch, TransactionReader};
+use super::threads::Thread;
 use super::{FULL_BYTES, GC_AGE, Server};
 
 /// Number of keys at which a transaction takes no further task.
@@ -151,11 +153,21 @@ pub(super) struct Conflict {
 
 /// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
 /// comes with the time for which it has waited. From the time `give_up_at` on, returns a conflict instead of repeating the transaction.
-pub(super) fn execute(
-    server: &Server,
+pub(super) fn execute<'a>(
+    server: &'a Server,
     tasks: &[(Arc<Task>, Duration)],
+    thread: Thread,
+    place: &Place<'a>,
     give_up_at: Option<Instant>,
 ) -> Result<Vec<Done>, Conflict> {
+    let prefetch = match thread {
+        Thread::Spare => Prefetch::Few,
+        Thread::Regular if tasks.iter().any(|(_, waited)| *waited > FULL_TIME) => {
+            Prefetch::FewAtFirst
+        }
+        Thread::Regular => Prefetch::Many,
+    };
+    let admit_large = |deadline| server.large_reads.admit(place, deadline);
     let mut used_keys: Vec<Vec<Bytes>> = Vec::new();
     let result = server.engine.transact(|view, conflict| {
         if let Some(key) = conflict
@@ -167,8 +179,13 @@ pub(super) fn execute(
                 return Ok((Err(Conflict { key, tasks }), Changes::default()));
             }
         }
+        let accepted = tasks
+            .iter()
+            .filter(|(task, waited)| !task.is_refused(*waited));
+        let expected = accepted.flat_map(|(task, _)| task.heads());
+        let reader = TransactionReader::new(view, expected, prefetch, &admit_large);
         let (results, changes);
-        (results, changes, used_keys) = attempt(server, view, tasks)?;
+        (results, changes, used_keys) = attempt(server, view, &reader, tasks)?;
         Ok((Ok(results), changes))
     });
     server.transactions.add(1);
@@ -187,20 +204,15 @@ pub(super) fn execute(
 fn attempt(
     server: &Server,
     view: &View,
+    reader: &TransactionReader<'_>,
     tasks: &[(Arc<Task>, Duration)],
 ) -> commands::Result<(Vec<Done>, Changes, Vec<Vec<Bytes>>)> {
     server.attempts.add(1);
-    let accepted = tasks
-        .iter()
-        .filter(|(task, waited)| !task.is_refused(*waited));
-    let is_behind = tasks.iter().any(|(_, waited)| *waited > FULL_TIME);
-    let reader =
-        TransactionReader::new(view, accepted.flat_map(|(task, _)| task.heads()), is_behind);
     let mut transaction = Transaction {
         server,
         view,
-        reader: &reader,
-        overlay: Overlay::new(&reader),
+        reader,
+        overlay: Overlay::new(reader),
         changes: Changes::default(),
         bytes: 0,
         slow_time: Duration::ZERO,
@@ -294,8 +306,10 @@ impl Transaction<'_, '_> {
         });
         let locks = self.reader.take_heads();
         let (reply, batch) = match result {
-            // The task has spent most of its time in the queue, so it may succeed later.
-            Err(commands::Error::Storage(Error::TooSlow)) if waited > MAX_WAIT / 2 => {
+            // The task has spent most of its time waiting for others, so it may succeed later.
+            Err(commands::Error::Storage(Error::TooSlow))
+                if waited > MAX_WAIT / 2 || self.reader.is_refused_task() =>
+            {
                 return Ok(commands::overload_refusal());
             }
             result => result?,

@@ -1,0 +1,65 @@
+//! Limits the memory that running transactions need in addition to the budget for clients.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
+
+use resp_server::Clients;
+use tokio::runtime::Handle;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+use super::threads::Threads;
+
+/// Approximate memory for the fetched values and the script of one transaction, in bytes.
+const TRANSACTION_BYTES: usize = 32 << 20;
+/// Number of spare threads for each regular one. A transaction on a spare thread needs about 3 MiB.
+const SPARE_THREADS: usize = 4;
+/// Approximate memory for the largest reply and its encoded copy, in bytes.
+const LARGE_READ_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
+
+/// Starts the threads of a server whose clients may use `budget_bytes`.
+pub(super) fn start_threads(budget_bytes: usize) -> std::io::Result<Arc<Threads>> {
+    let regular = (budget_bytes / TRANSACTION_BYTES).clamp(8, 128);
+    Threads::start(regular, SPARE_THREADS * regular)
+}
+
+/// Limits the number of transactions that read several megabytes. The budget counts a reply only when it is complete.
+pub(super) struct LargeReads {
+    places: Semaphore,
+    clients: Arc<Clients>,
+    runtime: Handle,
+}
+
+/// A transaction's place for a large read; empty until it needs one. Keep it until the budget counts the replies.
+pub(super) type Place<'a> = OnceLock<SemaphorePermit<'a>>;
+
+impl LargeReads {
+    /// Creates the limit for a server whose `clients` may use `budget_bytes`. Call it within the server's runtime.
+    pub(super) fn new(budget_bytes: usize, clients: Arc<Clients>) -> Self {
+        Self {
+            places: Semaphore::new((budget_bytes / LARGE_READ_BYTES).max(2)),
+            clients,
+            runtime: Handle::current(),
+        }
+    }
+
+    /// Blocks until the memory of all connections fits into the budget.
+    pub(super) fn wait_for_memory(&self) {
+        if self.clients.is_budget_exceeded() {
+            self.runtime.block_on(self.clients.wait_for_memory());
+        }
+    }
+
+    /// Blocks until the transaction has a `place`. Returns false if none is free before `deadline`.
+    pub(super) fn admit<'a>(&'a self, place: &Place<'a>, deadline: Instant) -> bool {
+        if place.get().is_some() {
+            return true;
+        }
+        let permit =
+            async { tokio::time::timeout_at(deadline.into(), self.places.acquire()).await };
+        let Ok(Ok(permit)) = self.runtime.block_on(permit) else {
+            return false;
+        };
+        self.wait_for_memory();
+        place.set(permit).is_ok()
+    }
+}
