@@ -267,6 +267,9 @@ pub(crate) fn apply(
             continue;
         }
         let reply = match command.is_write() {
+            true if moment.version == Version::V0_1 => {
+                keep_if_it_fits(decided?, bounds.written - replied)
+            }
             true => decided?,
             false => take_room(decided?, &mut read_room),
         };
@@ -290,6 +293,17 @@ pub(crate) fn apply(
         work: by_writes.read_bytes() + written + work_for_items(batch.len() - earlier_changes),
         expired_from_ms: 0,
     })
+}
+
+/// Returns the reply to a writing command if its values fit into `room` bytes, and an error otherwise. Release 0.1 has no limit on these
+/// replies, so the command must take effect anyway.
+fn keep_if_it_fits(reply: Reply, room: usize) -> Reply {
+    match reply_bytes(&reply) <= room {
+        true => reply,
+        false => Reply::error(
+            "ERR the command was executed, but the replies are too large: send fewer commands at a time",
+        ),
+    }
 }
 
 /// Subtracts the size of `reply` from `room`, the memory for further replies in bytes. Returns an error instead if no room was left.

@@ -96,7 +96,7 @@ fn commands_beyond_the_write_limit_of_a_log_entry_are_refused() {
 /// A refused GETDEL must not delete the value, because the client has not received it.
 #[test]
 fn a_refused_command_changes_nothing() {
-    let mut machine = machine();
+    let mut machine = upgraded();
     let commands = ["SETRANGE a 30000 x", "SETRANGE b 30000 x"];
     apply(
         &mut machine,
@@ -127,6 +127,16 @@ fn read_commands_beyond_the_read_limit_are_refused() {
     let replies = apply(&mut machine, &[entry(2, 1, &["SET a 1", &many, "INCR a"])]);
     assert!(is_refused(&replies[1]));
     assert_eq!((&replies[0], &replies[2]), (&Reply::OK, &Reply::Integer(2)));
+}
+
+#[test]
+fn command_with_too_large_a_reply_takes_effect_at_version_0_1() {
+    let mut machine = machine();
+    apply(&mut machine, &[entry(1, 1, &["SETRANGE large 30000 x"])]);
+    let commands = ["GETEX large", "GETDEL large", "EXISTS large"];
+    let replies = apply(&mut machine, &[entry(2, 1, &commands)]);
+    assert!(is_refused(&replies[1]));
+    assert_eq!(replies[2], Reply::Integer(0));
 }
 
 #[test]
