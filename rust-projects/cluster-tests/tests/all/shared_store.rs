@@ -262,12 +262,12 @@ fn pipeline_of_slow_scripts_lets_other_clients_write() {
 #[test]
 fn script_that_keeps_conflicting_lets_other_clients_write() {
     let cluster = cluster(1);
-    let (_server, port) = server(&cluster);
+    let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
     let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
     let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
     let replies = std::thread::scope(|scope| {
         scope.spawn(|| {
-            let mut hot = connect(port);
+            let mut hot = connect(second_port);
             while !stop.load(SeqCst) {
                 call(&mut hot, &["INCR", "hot"]);
             }

@@ -11,15 +11,15 @@ use super::threads::Threads;
 
 /// Approximate memory for the fetched values and the script of one transaction, in bytes.
 const TRANSACTION_BYTES: usize = 32 << 20;
-/// Number of spare threads for each regular one. A transaction on a spare thread needs about 3 MiB.
-const SPARE_THREADS: usize = 4;
+/// Maximum number of spare threads. Each region that has failed can occupy four threads. A transaction on a spare thread needs about 1 MiB.
+const SPARE_THREADS: usize = 512;
 /// Approximate memory for the largest reply and its encoded copy, in bytes.
-const LARGE_READ_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
+const PLACE_BYTES: usize = 2 * super::MAX_REPLY_BYTES;
 
 /// Starts the threads of a server whose clients may use `budget_bytes`.
 pub(super) fn start_threads(budget_bytes: usize) -> std::io::Result<Arc<Threads>> {
     let regular = (budget_bytes / TRANSACTION_BYTES).clamp(8, 128);
-    Threads::start(regular, SPARE_THREADS * regular)
+    Threads::start(regular, SPARE_THREADS)
 }
 
 /// Limits the number of transactions that read several megabytes. The budget counts a reply only when it is complete.
@@ -36,7 +36,7 @@ impl LargeReads {
     /// Creates the limit for a server whose `clients` may use `budget_bytes`. Call it within the server's runtime.
     pub(super) fn new(budget_bytes: usize, clients: Arc<Clients>) -> Self {
         Self {
-            places: Semaphore::new((budget_bytes / LARGE_READ_BYTES).max(2)),
+            places: Semaphore::new((budget_bytes / PLACE_BYTES).max(2)),
             clients,
             runtime: Handle::current(),
         }

@@ -101,6 +101,8 @@ pub(super) fn run(
             stop,
         )
         .await;
+        // An interrupted commit would leave locks. Its client may be gone already.
+        server.queues.threads.wait_until_done(TASKS_TIMEOUT);
         Ok(())
     });
     runtime.shutdown_timeout(TASKS_TIMEOUT);

@@ -4,12 +4,14 @@
 //! transaction usually lie in one region, where it commits in one phase.
 //!
 //! A task whose key other transactions keep writing would make all tasks of its transaction fail. So it moves to a queue for such tasks.
+//! New writes of this key to the same queue follow it, because they would otherwise conflict with it.
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use resp_server::overload::MAX_WAIT;
 use resp_server::{Client, Memory};
 use tokio::sync::oneshot;
@@ -25,14 +27,12 @@ const QUEUES_PER_REGION: u64 = 2;
 const FULL_TASKS: usize = 512;
 /// Time since the arrival of a transaction's first job after which a conflict moves the jobs that have caused it to another queue.
 const MAX_CONFLICT_WAIT: Duration = Duration::from_millis(100);
-/// Number of queues for the jobs that have caused conflicts.
-const CONFLICT_QUEUES: u64 = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Kind {
     Reads,
     Writes,
-    /// Writes that have caused conflicts.
+    /// Writes that have caused conflicts. There is one queue for tasks that can be slow, which may never succeed, and one for the others.
     Conflicts,
 }
 
@@ -50,6 +50,8 @@ struct Job {
     tasks: Vec<Weak<Task>>,
     client: Weak<Client>,
     queued_at: Instant,
+    /// For a job in a queue for conflicts: keeps its key in [`Queues::contended`].
+    contended: Option<Arc<QueueId>>,
     results: oneshot::Sender<Vec<Done>>,
 }
 
@@ -65,22 +67,61 @@ impl Job {
     }
 }
 
+type Contended = HashMap<(QueueId, Bytes), Weak<QueueId>>;
+
 pub(super) struct Queues {
     /// The queues that have a thread or wait for one, with their waiting jobs.
     jobs: Mutex<HashMap<QueueId, VecDeque<Job>>>,
-    threads: Arc<Threads>,
+    /// The queues for conflicts that have jobs for a key, by the queue that these jobs have left and the key.
+    contended: Mutex<Contended>,
+    pub(super) threads: Arc<Threads>,
 }
 
 impl Queues {
     pub(super) fn new(threads: Arc<Threads>) -> Self {
         Self {
             jobs: Mutex::default(),
+            contended: Mutex::default(),
             threads,
         }
     }
 
     fn lock(&self) -> MutexGuard<'_, HashMap<QueueId, VecDeque<Job>>> {
         self.jobs.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn contended(&self) -> MutexGuard<'_, Contended> {
+        self.contended
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the queue for conflicts to which jobs have moved from the queue `from`, for one of the keys of `tasks`.
+    fn contended_queue(&self, from: QueueId, tasks: &[Arc<Task>]) -> Option<Arc<QueueId>> {
+        let mut contended = self.contended();
+        contended.retain(|_, queue| queue.strong_count() > 0);
+        if contended.is_empty() {
+            return None;
+        }
+        let mut keys = tasks.iter().flat_map(|task| task.heads()).take(FULL_TASKS);
+        keys.find_map(|key| contended.get(&(from, key))?.upgrade())
+    }
+
+    /// Returns the queue for the jobs of the queue `from` that conflict in `key`. If they have none yet, `is_slow` chooses it.
+    fn contend(&self, from: QueueId, key: &[u8], is_slow: bool) -> Arc<QueueId> {
+        let mut contended = self.contended();
+        // Copy the key, because it may be a part of a large reply of the cluster.
+        let entry = contended
+            .entry((from, Bytes::copy_from_slice(key)))
+            .or_default();
+        let known = entry.upgrade();
+        let queue = known.unwrap_or(Arc::new(QueueId {
+            kind: Kind::Conflicts,
+            region: None,
+            number: is_slow.into(),
+        }));
+        *entry = Arc::downgrade(&queue);
+        queue
     }
 
     /// Takes the jobs for the next transaction.
@@ -144,12 +185,15 @@ pub(super) async fn submit(
     client: &Arc<Client>,
     tasks: &[Arc<Task>],
 ) -> Option<Vec<Done>> {
-    let id = queue_of(server, client.id(), &tasks[0]);
+    let usual = queue_of(server, client.id(), &tasks[0]);
+    let contended = server.queues.contended_queue(usual, tasks);
+    let id = contended.as_deref().copied().unwrap_or(usual);
     let (results, receiver) = oneshot::channel();
     let job = Job {
         tasks: tasks.iter().map(Arc::downgrade).collect(),
         client: Arc::downgrade(client),
         queued_at: Instant::now(),
+        contended,
         results,
     };
     enqueue(server, id, job);
@@ -188,7 +232,11 @@ fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
     let transaction = || execute(server, &tasks, thread, &place, give_up_at);
     match catch_unwind(AssertUnwindSafe(transaction)) {
         Ok(Ok(results)) => finish(jobs, results),
-        Ok(Err(conflict)) => move_conflicting(server, jobs, &conflict),
+        Ok(Err(conflict)) => {
+            let is_slow = conflict.tasks.iter().any(|&at| tasks[at].0.can_be_slow());
+            let queue = server.queues.contend(id, &conflict.key, is_slow);
+            move_conflicting(server, jobs, &conflict, &queue)
+        }
         // A panic must not block the queue for ever. It closes the connections of this transaction.
         Err(_) => Vec::new(),
     }
@@ -209,18 +257,21 @@ fn finish(jobs: Vec<Job>, results: Vec<Done>) -> Vec<Job> {
     postponed
 }
 
-/// Moves the jobs that have caused `conflict` to the queue for its key. Returns the other jobs.
-fn move_conflicting(server: &Arc<Server>, jobs: Vec<Job>, conflict: &Conflict) -> Vec<Job> {
-    let id = QueueId {
-        kind: Kind::Conflicts,
-        region: None,
-        number: u64::from(crc32fast::hash(&conflict.key)) % CONFLICT_QUEUES,
-    };
+/// Moves the jobs that have caused `conflict` to `queue`. Returns the other jobs.
+fn move_conflicting(
+    server: &Arc<Server>,
+    jobs: Vec<Job>,
+    conflict: &Conflict,
+    queue: &Arc<QueueId>,
+) -> Vec<Job> {
     let (mut own_tasks, mut others) = (0..0, Vec::new());
-    for job in jobs {
+    for mut job in jobs {
         own_tasks = own_tasks.end..own_tasks.end + job.tasks.len();
         match conflict.tasks.range(own_tasks.clone()).next() {
-            Some(_) => enqueue(server, id, job),
+            Some(_) => {
+                job.contended = Some(Arc::clone(queue));
+                enqueue(server, **queue, job);
+            }
             None => others.push(job),
         }
     }
@@ -243,6 +294,7 @@ mod tests {
             tasks: vec![Arc::downgrade(task)],
             client: Weak::new(),
             queued_at: Instant::now(),
+            contended: None,
             results: oneshot::channel().0,
         };
         let (closed, open) = (task("closed"), task("open"));

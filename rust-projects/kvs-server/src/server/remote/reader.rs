@@ -15,6 +15,8 @@ use super::FULL_BYTES;
 const FETCH_KEYS: usize = 256;
 /// Number of keys that are fetched together if their values may be large. With 64 KiB each, they fill a transaction.
 const FEW_KEYS: usize = 16;
+/// Number of keys that are fetched together with [`Prefetch::Few`].
+const FEWEST_KEYS: usize = 4;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
 /// Number of requests to the cluster above which a task is long. Only long tasks have a time limit: the others must survive an election.
@@ -65,10 +67,12 @@ struct Requests {
     /// Number of requests above which the task is long.
     max_short: usize,
     deadline: Option<Instant>,
-    /// Size of the keys and values that the task has read. The head of a large value counts for all its chunks.
+    /// Size of the keys and values that the task has read, without chunks.
     bytes: usize,
-    /// True if the task has waited in vain to continue a large read.
-    is_refused: bool,
+    /// Total length of the values with chunks whose heads the task has read.
+    chunked_bytes: usize,
+    /// Time for which the task has waited for the large reads of other transactions.
+    waited: Duration,
 }
 
 impl Requests {
@@ -89,9 +93,10 @@ impl Requests {
 
     /// Counts the bytes of a value. The head of a large value counts for all its chunks.
     fn add_value(&mut self, key: &[u8], value: &Bytes) {
-        let bytes = keyspace::chunked_len_in(key, value).unwrap_or(value.len());
-        self.count += bytes / BYTES_PER_REQUEST;
-        self.bytes += key.len() + bytes;
+        let chunked = keyspace::chunked_len_in(key, value);
+        self.count += chunked.unwrap_or(value.len()) / BYTES_PER_REQUEST;
+        self.bytes += key.len() + value.len();
+        self.chunked_bytes += chunked.unwrap_or(0);
     }
 
     /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
@@ -127,7 +132,8 @@ impl<'a> TransactionReader<'a> {
                 expected: Box::new(expected),
                 fetch_keys: match prefetch {
                     Prefetch::Many => FETCH_KEYS,
-                    Prefetch::FewAtFirst | Prefetch::Few => FEW_KEYS,
+                    Prefetch::FewAtFirst => FEW_KEYS,
+                    Prefetch::Few => FEWEST_KEYS,
                 },
                 heads: BTreeSet::new(),
                 requests: Requests::default(),
@@ -149,15 +155,26 @@ impl<'a> TransactionReader<'a> {
     /// Returns true if the tasks have read more than the reader can keep.
     pub(super) fn is_full(&self) -> bool {
         let max_bytes = match self.prefetch {
-            Prefetch::Few => FULL_BYTES,
+            Prefetch::Few => FULL_BYTES / 4,
             Prefetch::Many | Prefetch::FewAtFirst => MAX_CACHED_BYTES,
         };
         lock(&self.state).fetched_bytes > max_bytes
     }
 
-    /// Returns true if the current task has failed because too many large reads were running.
-    pub(super) fn is_refused_task(&self) -> bool {
-        lock(&self.state).requests.is_refused
+    /// Returns the time for which the current task has waited for the large reads of other transactions.
+    pub(super) fn task_waited(&self) -> Duration {
+        lock(&self.state).requests.waited
+    }
+
+    /// Waits for a place if the task's reads are large with `more_bytes` further bytes.
+    fn admit(&self, requests: &mut Requests, more_bytes: usize) -> Result<()> {
+        if requests.bytes + more_bytes <= LARGE_READ_BYTES {
+            return Ok(());
+        }
+        let began = Instant::now();
+        let is_admitted = requests.deadline.is_none_or(self.admit_large);
+        requests.waited += began.elapsed();
+        is_admitted.then_some(()).ok_or(Error::TooSlow)
     }
 
     /// Counts a request for each `FETCH_KEYS` items of a scan, before it fetches them.
@@ -225,12 +242,7 @@ impl Reader for TransactionReader<'_> {
         if let Some(value) = &value {
             state.requests.add_value(&key, value);
         }
-        if state.requests.bytes > LARGE_READ_BYTES
-            && !state.requests.deadline.is_none_or(self.admit_large)
-        {
-            state.requests.is_refused = true;
-            return Err(Error::TooSlow);
-        }
+        self.admit(&mut state.requests, 0)?;
         // With more heads, a transaction cannot write anyway.
         if Database::of_value_key(&key).is_some() && state.heads.len() <= MAX_BATCH_KEYS {
             state.heads.insert(key);
@@ -242,7 +254,12 @@ impl Reader for TransactionReader<'_> {
         keys.iter().map(|key| self.get(key)).collect()
     }
 
+    /// Commands read chunks only with this method.
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        let requests = &mut lock(&self.state).requests;
+        if let Err(error) = self.admit(requests, requests.chunked_bytes) {
+            return Box::new(std::iter::once(Err(error)));
+        }
         Box::new(self.counted(self.view.scan(range, direction)))
     }
 

@@ -23,11 +23,14 @@ type Work = Box<dyn FnMut(Thread) -> bool + Send>;
 pub(super) struct Threads {
     state: Mutex<State>,
     has_work: [Condvar; 2],
+    all_done: Condvar,
 }
 
 struct State {
     /// The work that waits for a thread, with the time since which it waits.
     ready: VecDeque<(Work, Instant)>,
+    /// Number of functions that wait or run.
+    unfinished: usize,
     idle: [usize; 2],
     not_started: [usize; 2],
 }
@@ -38,10 +41,12 @@ impl Threads {
         let threads = Arc::new(Self {
             state: Mutex::new(State {
                 ready: VecDeque::new(),
+                unfinished: 0,
                 idle: [0; 2],
                 not_started: [regular, spare],
             }),
             has_work: Default::default(),
+            all_done: Condvar::new(),
         });
         threads.add_thread(&mut threads.lock(), Thread::Regular)?;
         Ok(threads)
@@ -51,7 +56,17 @@ impl Threads {
     pub(super) fn repeat(self: &Arc<Self>, step: impl FnMut(Thread) -> bool + Send + 'static) {
         let mut state = self.lock();
         state.ready.push_back((Box::new(step), Instant::now()));
+        state.unfinished += 1;
         self.wake_one(&mut state);
+    }
+
+    /// Waits until all work is done, but at most for `timeout`.
+    pub(super) fn wait_until_done(&self, timeout: Duration) {
+        let has_work = |state: &mut State| state.unfinished > 0;
+        drop(
+            self.all_done
+                .wait_timeout_while(self.lock(), timeout, has_work),
+        );
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -96,6 +111,11 @@ impl Threads {
                 state.ready.push_back((step, Instant::now()));
                 if kind == Thread::Spare {
                     self.wake_one(&mut state);
+                }
+            } else {
+                state.unfinished -= 1;
+                if state.unfinished == 0 {
+                    self.all_done.notify_all();
                 }
             }
         }
@@ -156,5 +176,19 @@ mod tests {
         assert_eq!(next(), ("third", Thread::Regular));
         drop(third);
         assert_eq!(next(), ("first", Thread::Regular));
+    }
+
+    #[test]
+    fn waiting_ends_after_the_last_step() {
+        let threads = Threads::start(1, 0).unwrap();
+        let (done, steps) = channel();
+        let mut left = 10_000;
+        threads.repeat(move |_| {
+            done.send(()).unwrap();
+            left -= 1;
+            left > 0
+        });
+        threads.wait_until_done(DEADLINE);
+        assert_eq!(steps.try_iter().count(), 10_000);
     }
 }

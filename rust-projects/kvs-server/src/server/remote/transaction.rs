@@ -61,7 +61,7 @@ impl Task {
         self.commands().any(|command| command.is_write())
     }
 
-    fn can_be_slow(&self) -> bool {
+    pub(super) fn can_be_slow(&self) -> bool {
         self.commands()
             .any(|command| commands::can_be_slow(&command))
     }
@@ -305,10 +305,11 @@ impl Transaction<'_, '_> {
             result
         });
         let locks = self.reader.take_heads();
+        self.slow_time += self.reader.task_waited();
         let (reply, batch) = match result {
             // The task has spent most of its time waiting for others, so it may succeed later.
             Err(commands::Error::Storage(Error::TooSlow))
-                if waited > MAX_WAIT / 2 || self.reader.is_refused_task() =>
+                if waited + self.reader.task_waited() > MAX_WAIT / 2 =>
             {
                 return Ok(commands::overload_refusal());
             }
