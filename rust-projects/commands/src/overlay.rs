@@ -182,6 +182,13 @@ impl Reader for Overlay<'_> {
         }
     }
 
+    fn known_len(&self, key: &[u8]) -> Option<usize> {
+        match self.known(key) {
+            Some(value) => value.map(|value| value.len()),
+            None => self.below.known_len(key),
+        }
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let below = self.scan_below(range, direction, |part| self.below.scan(part, direction));
         let pending = self

@@ -510,6 +510,13 @@ struct Metered<'a> {
 impl Reader for Metered<'_> {
     fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
         self.budget.check()?;
+        // Release 0.1 stored even the largest value in one record. Refuse it before reading it, with the same count as below.
+        if self.budget.counts_whole_values
+            && let Some(len) = self.reader.known_len(key)
+            && len > self.budget.max_bytes
+        {
+            self.budget.take(len)?;
+        }
         let value = self.reader.get(key)?;
         self.budget.take(value.as_ref().map_or(0, Bytes::len))?;
         if self.budget.counts_whole_values

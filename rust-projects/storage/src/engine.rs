@@ -50,6 +50,11 @@ pub trait Reader {
         Ok(self.get(key)?.is_some())
     }
 
+    /// Returns the length of the value of `key` in bytes, if the key exists and the reader knows the length without I/O.
+    fn known_len(&self, _key: &[u8]) -> Option<usize> {
+        None
+    }
+
     /// Returns the key-value pairs that `range` contains at the time of the call, in the given direction. An empty or
     /// inverted range contains none.
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_>;
@@ -251,6 +256,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn contains(&self, key: &[u8]) -> Result<bool> {
         (**self).contains(key)
+    }
+
+    fn known_len(&self, key: &[u8]) -> Option<usize> {
+        (**self).known_len(key)
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

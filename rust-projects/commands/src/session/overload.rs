@@ -85,6 +85,10 @@ struct Limited<'a>(&'a dyn Reader, &'a Allowance);
 
 impl Reader for Limited<'_> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>> {
+        // Release 0.1 stored even the largest value in one record, so refuse a record before reading it.
+        if let Some(len) = self.0.known_len(key).filter(|&len| len > self.1.max_bytes) {
+            self.1.take(len)?;
+        }
         let value = self.0.get(key)?;
         // Count the whole length of a large value, because its gaps take time although they are not read.
         let len = |value: &Bytes| keyspace::chunked_len_in(key, value).unwrap_or(value.len());

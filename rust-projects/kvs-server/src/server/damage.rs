@@ -45,6 +45,10 @@ impl Reader for DamagedAsEmpty<'_> {
         self.0.contains(key)
     }
 
+    fn known_len(&self, key: &[u8]) -> Option<usize> {
+        self.0.known_len(key)
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         self.0.scan(range, direction)
     }

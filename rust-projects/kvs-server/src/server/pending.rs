@@ -167,6 +167,10 @@ impl Reader for View<'_> {
         self.reader().contains(key)
     }
 
+    fn known_len(&self, key: &[u8]) -> Option<usize> {
+        self.reader().known_len(key)
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let read_bytes = self.read_bytes;
         let entries = self.reader().scan(range, direction);

@@ -484,3 +484,23 @@ fn region_that_release_0_1_stored_for_api_version_1_stays_in_effect() {
     assert_eq!(contents[&b"key"[..]], "value");
     assert_eq!(contents[&b"g"[..]], stored(2));
 }
+
+#[test]
+fn full_backlog_refuses_a_large_value_of_release_0_1_without_reading_it() {
+    use storage::file::fault::{Fault, FaultFs, Operation};
+
+    let disk = FaultFs::new();
+    let options = storage::kvs::Options {
+        background: false,
+        files: Arc::new(disk.clone()),
+        ..Default::default()
+    };
+    let engine = storage::kvs::LogEngine::open("/state".as_ref(), options).unwrap();
+    let mut machine = Machine::open(Arc::new(engine), &Configuration::of_voters([SERVER])).unwrap();
+    apply(&mut machine, &[entry(1, 1, &["SETRANGE old 1000000 x"])]);
+    (machine.own.version, machine.own.backlog) = (Version::LATEST, backlog::MAX_BYTES);
+    disk.fail_from(1, Fault::Io, |op| matches!(op, Operation::Read { .. }));
+    let entries = [entry(2, SERVER, &["SETNX old x"])];
+    let (_, effects) = machine.apply(&entries, SERVER, BOOT, 1).unwrap();
+    assert_eq!(effects.refused, [2]);
+}

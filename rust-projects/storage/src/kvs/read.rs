@@ -123,6 +123,10 @@ impl Reader for View {
         Ok(version.is_some_and(|version| version.is_put()))
     }
 
+    fn known_len(&self, key: &[u8]) -> Option<usize> {
+        self.shared.index.get(key, || self.at())?.value_len()
+    }
+
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
         let pin = self.pin();
         let mut scan = Scan::new(range, direction);

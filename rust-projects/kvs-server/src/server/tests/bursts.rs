@@ -215,13 +215,20 @@ fn late_requests_are_executed_only_if_they_are_cheap() {
     let mut client = server.client();
     call(&mut client, "SETRANGE large 1000000 x");
     call(&mut client, &format!("SET small {}", "x".repeat(60_000)));
+    // Release 0.1 stored a large value in one record. It must be refused without being read.
+    let mut old = storage::Batch::new();
+    commands::keyspace::set(&mut old, b"old", &vec![0; 1 << 20], None);
+    storage::Engine::write(&server.engine, &old).unwrap();
+    let reads_old = |op: &_| matches!(op, Operation::Read { len, .. } if *len >= 1 << 20);
+    server.disk.fail_from(1, Fault::Io, reads_old);
     let busy = "BUSY the request has waited too long";
     let aborted = format!("-EXECABORT Transaction discarded because of: {busy}");
     let busy = &format!("-{busy}")[..];
-    let cases: [(&[&str], &str, &str); 7] = [
+    let cases: [(&[&str], &str, &str); 8] = [
         (&[], "SET a 1", "+OK"),
         (&[], "EVAL return 0", busy),
         (&[], "GETDEL large", busy),
+        (&[], "SETNX old x", busy),
         (&[], "MGET small small small small small", busy),
         (&["MULTI", "INCR b"], "EXEC", "*1\r\n:1"),
         (&["MULTI", "KEYS *"], "EXEC", &aborted),
