@@ -301,7 +301,7 @@ async fn keep_sending(
                     let proof = ProofError::of(&status).filter(|&error| error != ProofError::NoTokenYet);
                     let why = distrust(&status).or(proof.map(|error| error.to_string()));
                     if let Some(why) = why.filter(|why| lines.lets_through(why)) {
-                        tracing::warn!(peer, why, "TLS handshake with a peer failed");
+                        tracing::warn!(peer, why, "authentication with a peer failed");
                     }
                     if status.metadata().contains_key(REMOVED) {
                         inbox.send(NodeRequest::Removed);
