@@ -51,7 +51,8 @@ impl Maintenance {
             flushing: false,
             // After a restart, it is unknown how much of the engine's data is durable.
             flushed: 0,
-            // Release 0.1 executed requests that are now refused as too large. Without the first entry, a new member gets a snapshot instead.
+            // A new member must not replay the log of release 0.1, which may contain requests that are now refused as too large. Deleting the
+            // first entry makes the leader send a snapshot.
             trim_to: (version == Version::V0_1 && applied > 0).then_some(1),
             log_bytes,
             kept: Vec::new(),

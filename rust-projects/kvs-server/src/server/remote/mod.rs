@@ -101,7 +101,7 @@ pub(super) fn run(
             stop,
         )
         .await;
-        // An interrupted commit would leave locks. Its client may be gone already.
+        // Commits of closed connections may still run. Interrupting them would leave locks.
         server.queues.threads.wait_until_done(TASKS_TIMEOUT);
         Ok(())
     });
