@@ -349,9 +349,14 @@ impl<'a> Command<'a> {
 pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
     let letter = usize::from(name.first()?.to_ascii_uppercase().checked_sub(b'A')?);
     let end = *LETTER_STARTS.get(letter + 1)?;
-    COMMANDS[LETTER_STARTS[letter]..end]
-        .iter()
-        .find(|spec| spec.name.as_bytes().eq_ignore_ascii_case(name))
+    COMMANDS[LETTER_STARTS[letter]..end].iter().find(|spec| {
+        spec.name.len() == name.len()
+            && spec
+                .name
+                .bytes()
+                .zip(name)
+                .all(|(own, other)| own == other.to_ascii_uppercase())
+    })
 }
 
 /// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first letter begin. The last item is the end of the table.

@@ -198,6 +198,14 @@ impl Requests {
         Some(request)
     }
 
+    /// Returns keys that the next requests will probably read; `None` if no further request has arrived.
+    #[inline]
+    pub fn upcoming_keys(&self) -> Option<impl Iterator<Item = &[u8]>> {
+        // The time of a look-up could show a client without the password whether a key exists.
+        (!self.input.is_empty() && !self.is_restricted)
+            .then(|| wire::peek_single_arguments(&self.input))
+    }
+
     /// Takes back an executed request, so that the next request can use its memory.
     pub fn recycle(&mut self, request: Request) {
         self.parser.recycle(request);

@@ -55,6 +55,10 @@ pub trait Reader {
         None
     }
 
+    /// Announces reads of `keys`, so that the reader can load their data into the processor's cache. Performs no I/O, and
+    /// does not change the result of any read.
+    fn prefetch(&self, _keys: &[&[u8]]) {}
+
     /// Returns the key-value pairs that `range` contains at the time of the call, in the given direction. An empty or
     /// inverted range contains none.
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_>;
@@ -260,6 +264,10 @@ impl<T: Reader + ?Sized> Reader for Box<T> {
 
     fn known_len(&self, key: &[u8]) -> Option<usize> {
         (**self).known_len(key)
+    }
+
+    fn prefetch(&self, keys: &[&[u8]]) {
+        (**self).prefetch(keys);
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

@@ -23,6 +23,19 @@ pub(crate) enum Length {
 /// Parses the number at the start of `bytes`, which begin after the type byte.
 #[inline]
 pub(crate) fn parse_length(bytes: &[u8]) -> Length {
+    let digit = |byte: u8| i64::from(byte - b'0');
+    // Most lengths have one or two digits.
+    match *bytes {
+        [ones @ b'0'..=b'9', b'\r', b'\n', ..] => Length::Complete(digit(ones), 3),
+        [tens @ b'1'..=b'9', ones @ b'0'..=b'9', b'\r', b'\n', ..] => {
+            Length::Complete(10 * digit(tens) + digit(ones), 4)
+        }
+        _ => parse_any_length(bytes),
+    }
+}
+
+#[inline(never)]
+fn parse_any_length(bytes: &[u8]) -> Length {
     let sign = usize::from(bytes.first() == Some(&b'-'));
     let mut value = 0_i64;
     let mut at = sign;

@@ -32,4 +32,6 @@ pub use client::{Client, ClientError};
 pub use connection::{Connection, ConnectionError};
 pub use reply::{Protocol, Reply};
 pub use reply_parser::{ReplyError, ReplyLimits, ReplyParser};
-pub use request::{Limits, ProtocolError, Request, RequestParser, encode_request};
+pub use request::{
+    Limits, ProtocolError, Request, RequestParser, encode_request, peek_single_arguments,
+};

@@ -14,6 +14,8 @@ const FLAG_EXPIRES: u8 = 1;
 const FLAG_CHUNKS: u8 = 2;
 /// Maximum length, in bytes, of a key that is looked up without an allocation.
 const STACK_KEY_BYTES: usize = 256;
+/// Maximum number of keys that one call of [`prefetch`] uses.
+pub const PREFETCH_KEYS: usize = 18;
 
 /// A stored value.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -72,6 +74,21 @@ pub fn chunked_len_in(engine_key: &[u8], record: &Bytes) -> Option<usize> {
     let (flags, value) = decode(engine_key, record.clone(), FLAG_EXPIRES | FLAG_CHUNKS).ok()?;
     let chunks = Chunks::decode(database, &value.payload)?;
     (flags & FLAG_CHUNKS != 0).then_some(chunks.len)
+}
+
+/// Announces reads of the first of `keys` to `reader`: see [`Reader::prefetch`].
+pub fn prefetch<'a>(reader: &dyn Reader, database: Database, keys: impl Iterator<Item = &'a [u8]>) {
+    let mut buffer = [database.column(Column::Heads); 4 * STACK_KEY_BYTES];
+    let (mut free, mut engine_keys, mut count) = (&mut buffer[..], [&[][..]; PREFETCH_KEYS], 0);
+    for key in keys.take(PREFETCH_KEYS) {
+        let Some(engine_key) = free.split_off_mut(..=key.len()) else {
+            break;
+        };
+        engine_key[1..].copy_from_slice(key);
+        engine_keys[count] = engine_key;
+        count += 1;
+    }
+    reader.prefetch(&engine_keys[..count]);
 }
 
 fn truncated(key: &[u8], len: usize) -> Error {

@@ -40,7 +40,7 @@ pub(crate) use chunks::CHUNK_BYTES;
 pub(crate) use database::Column;
 pub use database::Database;
 pub(crate) use head::{Content, Head};
-pub use head::{Value, chunked_len_in, encode, expiry_in};
+pub use head::{PREFETCH_KEYS, Value, chunked_len_in, encode, expiry_in, prefetch};
 pub use repair::{Repair, repair};
 pub(crate) use slot::Slot;
 pub use sweep::{EXPIRY_STEP_BYTES, Swept, expire_due, expire_since, next_expiry};

@@ -322,18 +322,31 @@ impl Session {
     pub fn handle(&mut self, args: &[Bytes], env: &mut SessionContext<'_>) -> Result<Decision> {
         env.context.database = self.database;
         let admitted = self.admit(args, env.host, env.context.limits.batch_bytes);
-        let allowance = env.host.is_overloaded().then(|| match &admitted {
+        match env.host.is_overloaded() {
+            true => self.execute_if_cheap(args, admitted, env),
+            false => self.execute(admitted, env, None),
+        }
+    }
+
+    #[cold]
+    fn execute_if_cheap(
+        &mut self,
+        args: &[Bytes],
+        admitted: Admitted<'_>,
+        env: &mut SessionContext<'_>,
+    ) -> Result<Decision> {
+        let allowance = match &admitted {
             Admitted::Exec(requests) => Allowance::new(requests.iter().flatten()),
             _ => Allowance::new(args),
-        });
-        let result = self.execute(admitted, env, allowance.as_ref());
-        match result.is_err() && allowance.is_some_and(|allowance| allowance.is_exceeded()) {
+        };
+        let result = self.execute(admitted, env, Some(&allowance));
+        match result.is_err() && allowance.is_exceeded() {
             true => Ok(Decision::Reply(overload::refusal())),
             false => result,
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn execute(
         &mut self,
         admitted: Admitted<'_>,

@@ -17,7 +17,7 @@ use commands::{
 use resp_server::prometheus::Counter;
 use scripting::Interpreter;
 use storage::{Batch, Durability, Limits, Op, Seq};
-use wire::Protocol;
+use wire::{Protocol, Reply};
 
 use super::EXPIRE_SLICE;
 use super::clock::{Clock, ClockUpdater};
@@ -161,6 +161,11 @@ impl Pipeline<'_> {
         self.read_bytes.load(Ordering::Relaxed)
     }
 
+    /// Announces that the next requests of `session` will probably read `keys`.
+    pub(crate) fn prefetch<'k>(&self, session: &Session, keys: impl Iterator<Item = &'k [u8]>) {
+        keyspace::prefetch(self.decider.engine.latest(), session.database(), keys);
+    }
+
     /// Executes one request. Its reply is appended to `replies` now or by a later call, at the latest by [`Pipeline::finish`].
     pub(crate) fn decide(
         &mut self,
@@ -204,10 +209,12 @@ impl Pipeline<'_> {
             host: &view,
             clock: resp_server::coarse_time,
         };
-        let (reply, then) = match session.handle(args, &mut env) {
+        // Borrow the reply: moving it takes a noticeable part of the time of a GET.
+        let mut decision = session.handle(args, &mut env);
+        let (reply, then) = match &mut decision {
             Ok(Decision::Reply(reply)) => (reply, AfterReply::GoOn),
             Ok(Decision::Close(reply)) => (reply, AfterReply::Close),
-            Err(error) => (error.to_reply(), AfterReply::GoOn),
+            Err(error) => (&mut error.to_reply(), AfterReply::GoOn),
         };
         state.scripts.end_request();
         let pending = state.pending.get_mut();
@@ -229,7 +236,7 @@ impl Pipeline<'_> {
             state.local.record(state.batch.ops());
         }
         state.ttl_writes += state.batch.ops().iter().filter(|op| has_ttl(op)).count();
-        pending.add(reply, &mut state.batch);
+        pending.add(std::mem::replace(reply, Reply::Null), &mut state.batch);
         if pending.is_full() {
             pending.submit(engine, self.has_failed);
         }

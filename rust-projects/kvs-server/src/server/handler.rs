@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use commands::Session;
+use commands::keyspace::PREFETCH_KEYS;
 use resp_server::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
@@ -74,6 +75,11 @@ impl ClientState {
         let (start, deadline) = (Instant::now(), began + BURST_TIME);
         burst.is_late = began - arrived > MAX_WAIT;
         let next = loop {
+            if count % PREFETCH_KEYS == 0
+                && let Some(keys) = requests.upcoming_keys()
+            {
+                burst.prefetch(&self.session, keys);
+            }
             let then = burst.decide(&mut self.session, &request.args, &shared.host, replies);
             let (session, ended) = (&self.session, coarse_time());
             self.client.record_command(session, &request.args);

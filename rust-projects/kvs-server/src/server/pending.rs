@@ -65,6 +65,7 @@ impl Pending {
 
     /// Submits all pending changes to the engine. If the engine refuses a change, its command gets an error as the reply. `has_failed` is true if an
     /// earlier commit failed: then a refused change certainly had no effect, and the error reply does not say that its outcome is unknown.
+    #[inline]
     pub(crate) fn submit(&mut self, engine: &dyn Durability, has_failed: bool) {
         if self.batch.is_empty() {
             return;
@@ -99,8 +100,12 @@ impl Pending {
     }
 
     /// Appends all replies to `output`, or discards them if `protocol` is `None`. Call it only after all changes were submitted.
+    #[inline]
     pub(crate) fn encode(&mut self, protocol: Option<Protocol>, output: &mut Vec<u8>) {
         debug_assert!(self.is_submitted());
+        if self.replies.is_empty() {
+            return;
+        }
         self.bytes = 0;
         for (reply, _) in self.replies.drain(..) {
             if let Some(protocol) = protocol {

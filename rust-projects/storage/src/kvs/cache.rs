@@ -43,7 +43,7 @@ use bytes::Bytes;
 
 use super::format::CHECK_LEN;
 use super::index::{ValueLocation, Version};
-use super::segment::{Segment, record_value, value_matches};
+use super::segment::{Segment, SegmentSet, record_value, value_matches};
 use super::shared::lock;
 use crate::Result;
 
@@ -113,6 +113,37 @@ impl fmt::Debug for Blocks {
         f.debug_struct("Blocks")
             .field("slots", &self.slots.len())
             .finish_non_exhaustive()
+    }
+}
+
+/// Loads the beginning, middle and end of the values at `spots` into the processor's cache, if their blocks are cached.
+pub(super) fn warm<const N: usize>(segments: &SegmentSet, spots: [Option<ValueLocation>; N]) {
+    let blocks = spots.map(|spot| {
+        let spot = spot?;
+        let slot = |segment: &Segment| {
+            Some(
+                segment
+                    .blocks
+                    .get()?
+                    .slots
+                    .get(spot.offset as usize / BLOCK)?
+                    .load(),
+            )
+        };
+        Some((segments.with(spot.segment, slot)??, spot))
+    });
+    // Borrow all blocks before this loop, because borrowing waits for the earlier loads.
+    for (block, spot) in blocks.iter().flatten() {
+        if let Some(block) = &**block {
+            let (start, len) = (spot.offset as usize % BLOCK, spot.len as usize);
+            let byte = |at: usize| block.bytes[at.min(BLOCK - 1)];
+            std::hint::black_box((
+                block.len,
+                byte(start),
+                byte(start + len / 2),
+                byte(start + len),
+            ));
+        }
     }
 }
 
@@ -612,5 +643,33 @@ mod tests {
         assert!(old.iter().any(|segment| segment.upgrade().is_none()));
         assert!((1..=blocks).contains(&read(2)));
         assert_eq!(read(2), 0);
+    }
+
+    #[test]
+    fn prefetching_reads_no_file_and_changes_no_result() {
+        let (fs, reads) = disk();
+        let options = Options {
+            files: Arc::new(fs),
+            background: false,
+            cache_bytes: 1 << 20,
+            ..Options::small()
+        };
+        let engine = LogEngine::open(Path::new("/data"), options).unwrap();
+        let keys = Vec::from_iter((0..12_000).map(|number| number.to_string()));
+        let mut batch = crate::Batch::new();
+        for key in &keys[100..] {
+            batch.put(key.clone(), key.repeat(10));
+        }
+        engine.write(&batch).unwrap();
+        let keys = Vec::from_iter(keys.iter().map(String::as_bytes));
+        // The values are cached only in the second round.
+        for _ in 0..2 {
+            let before = reads.load(Ordering::Relaxed);
+            crate::Durability::latest(&engine).prefetch(&keys);
+            assert_eq!(reads.load(Ordering::Relaxed), before);
+            for key in &keys[100..] {
+                assert_eq!(engine.get(key).unwrap().unwrap(), key.repeat(10));
+            }
+        }
     }
 }

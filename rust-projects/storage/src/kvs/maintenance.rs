@@ -1,7 +1,7 @@
 //! Background work of the engine: syncs at intervals, hint files, compaction, scrubbing, and the disk-space reserve.
 
 use std::cell::{Cell, LazyCell};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -26,15 +26,18 @@ const MAX_STALL: Duration = Duration::from_secs(3);
 /// Pause after background work has failed. Without this pause, a damaged segment would be read again and again.
 const RETRY: Duration = Duration::from_secs(1);
 
-/// The engine is idle if less than [`IDLE_BYTES`] were written during this time.
+/// The engine is idle if less than [`IDLE_BYTES`] were written during this time, and no [`TICK`] had [`BUSY_READS`].
 const IDLE_TIME: Duration = Duration::from_secs(2);
 const IDLE_BYTES: u64 = 64 << 10;
+const BUSY_READS: u32 = 1000;
 
 /// A signal that wakes the background threads.
 #[derive(Debug, Default)]
 pub(super) struct Signal {
     stop: AtomicBool,
     behind: AtomicBool,
+    /// Number of point reads in the current [`TICK`], up to about [`BUSY_READS`].
+    reads: AtomicU32,
     mutex: Mutex<()>,
     changed: Condvar,
 }
@@ -50,6 +53,14 @@ impl Signal {
             let _guard = lock(&self.mutex);
             flag.store(true, Ordering::Release);
             self.changed.notify_all();
+        }
+    }
+
+    /// Counts a point read. Stops at [`BUSY_READS`], so that busy threads do not compete for the counter.
+    #[inline]
+    pub(super) fn count_read(&self) {
+        if self.reads.load(Ordering::Relaxed) < BUSY_READS {
+            self.reads.fetch_add(1, Ordering::Relaxed);
         }
     }
 
@@ -146,7 +157,8 @@ fn run(shared: &EngineInner) {
             continue;
         }
         let end = lock(&shared.writer).position;
-        if end.abs_diff(busy_end) >= IDLE_BYTES {
+        let reads = shared.signal.reads.swap(0, Ordering::Relaxed);
+        if end.abs_diff(busy_end) >= IDLE_BYTES || reads >= BUSY_READS {
             (busy_at, busy_end) = (Instant::now(), end);
         }
         let pace = Pacer::new(shared);

@@ -9,8 +9,8 @@
 //! # What it guarantees
 //!
 //! Everything that the traits of this crate promise. Point reads see whole batches only, and take no lock unless they
-//! add a block to the cache. Compaction never holds the writer's lock during I/O. After a crash at any file operation,
-//! all acknowledged batches are there, and no batch is there in part.
+//! add a block to the cache, or read a batch that is not acknowledged yet. Compaction never holds the writer's lock during
+//! I/O. After a crash at any file operation, all acknowledged batches are there, and no batch is there in part.
 //!
 //! # Limits
 //!

@@ -1,15 +1,16 @@
 //! Frames that are applied but not yet written to their file.
 //!
 //! A ring of slots, one per sequence number. The writer puts a frame into its slot, and the committer clears the slot
-//! once the bytes are in the file. Readers find the frame of a version by its sequence number, without a lock.
+//! once the bytes are in the file. Readers find the frame of a version by its sequence number. Readers of
+//! acknowledged data never use the ring, so they never wait for the lock of a slot.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard};
 
-use arc_swap::ArcSwapOption;
 use bytes::Bytes;
 
 use super::index::Version;
 use super::segment::Segment;
+use super::shared::lock;
 use crate::Seq;
 
 /// A frame that is not in its file yet.
@@ -34,7 +35,7 @@ pub(super) enum Pending {
 /// The frames that are applied but not yet written.
 #[derive(Debug)]
 pub(super) struct Ring {
-    slots: Box<[ArcSwapOption<PendingFrame>]>,
+    slots: Box<[Mutex<Option<Arc<PendingFrame>>>]>,
 }
 
 impl Ring {
@@ -43,25 +44,25 @@ impl Ring {
 
     pub(super) fn new() -> Self {
         Self {
-            slots: (0..Self::FRAMES).map(|_| ArcSwapOption::empty()).collect(),
+            slots: (0..Self::FRAMES).map(|_| Mutex::default()).collect(),
         }
     }
 
-    fn slot(&self, seq: Seq) -> &ArcSwapOption<PendingFrame> {
-        &self.slots[(seq % Self::FRAMES) as usize]
+    fn slot(&self, seq: Seq) -> MutexGuard<'_, Option<Arc<PendingFrame>>> {
+        lock(&self.slots[(seq % Self::FRAMES) as usize])
     }
 
     pub(super) fn put(&self, frame: Arc<PendingFrame>) {
-        self.slot(frame.seq).store(Some(frame));
+        self.slot(frame.seq).replace(frame);
     }
 
     pub(super) fn clear(&self, seq: Seq) {
-        self.slot(seq).store(None);
+        self.slot(seq).take();
     }
 
     /// Returns the value of `version`, if its frame is still in the ring.
     pub(super) fn read_value(&self, version: &Version) -> Option<Bytes> {
-        let slot = self.slot(version.seq).load();
+        let slot = self.slot(version.seq);
         let frame = slot.as_ref()?;
         if (frame.seq, frame.segment.id()) != (version.seq, version.segment) {
             return None;

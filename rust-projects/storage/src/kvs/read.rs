@@ -3,18 +3,27 @@
 use std::fmt;
 use std::ops::Bound;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 
+use super::cache;
 use super::index::{Found, Index, LeafView, ValueLocation, Version};
 use super::segment::segment_path;
 use super::shared::{EngineInner, lock, put_len};
 use super::snapshot::Pin;
 use crate::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Seq, Usage};
 
+/// Number of keys that are prefetched together. Each key borrows a leaf from arc-swap, which has eight fast slots for this
+/// per thread. The path to the leaves needs two.
+const PREFETCH_GROUP: usize = 6;
+/// Number of keys from which prefetching saves more time than it takes. A smaller index stays in the processor's cache.
+const PREFETCH_FROM_KEYS: u64 = 10_000;
+
 impl EngineInner {
     /// Returns the newest value of `key` at the position that `at` returns.
     pub(super) fn get(&self, key: &[u8], at: impl Fn() -> Seq) -> Result<Option<Bytes>> {
+        self.signal.count_read();
         let mut found = self.index.find(key, &at, || self.visible());
         let mut missed = None;
         loop {
@@ -125,6 +134,18 @@ impl Reader for View {
 
     fn known_len(&self, key: &[u8]) -> Option<usize> {
         self.shared.index.get(key, || self.at())?.value_len()
+    }
+
+    /// A point read waits for memory twice: for the cell of the index, and for the cached value. For a group of keys,
+    /// these waits overlap (Chen et al., *Improving Hash Join Performance through Prefetching*, ICDE 2004, section 4).
+    fn prefetch(&self, keys: &[&[u8]]) {
+        if self.shared.counters.keys.load(Ordering::Relaxed) < PREFETCH_FROM_KEYS {
+            return;
+        }
+        for keys in keys.chunks(PREFETCH_GROUP).filter(|keys| keys.len() > 1) {
+            let spots = self.shared.index.probable_spots::<PREFETCH_GROUP>(keys);
+            cache::warm(&self.shared.segments, spots);
+        }
     }
 
     fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {

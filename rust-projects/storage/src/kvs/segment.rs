@@ -63,7 +63,7 @@ pub(super) struct Segment {
     /// Time at which background work last found this segment damaged.
     pub(super) damaged_at: Mutex<Option<Instant>>,
     /// Blocks of this segment in the cache; set by the first read through the cache.
-    blocks: OnceLock<Arc<Blocks>>,
+    pub(super) blocks: OnceLock<Arc<Blocks>>,
 }
 
 impl Segment {

@@ -40,7 +40,7 @@ mod view;
 use std::fmt;
 use std::sync::Arc;
 
-use arc_swap::ArcSwap;
+use arc_swap::{ArcSwap, Guard};
 
 pub(super) use self::builder::Builder;
 use self::leaf::{LEAF_MAX, Leaf, fingerprint};
@@ -103,6 +103,12 @@ fn shorter_bound(left: &Leaf, bound: &[u8], right: &Leaf) -> Option<Box<[u8]>> {
     Some(separator(left.iter().max()?, right.iter().min()?).into())
 }
 
+/// Returns the leaf and the fingerprint of `key`, without reading the leaf.
+fn locate(top: &Top, key: &[u8]) -> (Guard<Arc<Leaf>>, u32) {
+    let mid = top.children[top.child_for(key)].load();
+    (mid.children[mid.child_for(key)].load(), fingerprint(key))
+}
+
 /// Methods for readers.
 impl Index {
     /// Speeds up a loop that looks up the `key` of each of `items`; call it before the item with index `at`. It loads the
@@ -116,16 +122,27 @@ impl Index {
             return;
         };
         let top = self.top.load();
-        let leaves = ahead.each_ref().map(key).map(|key| {
-            let mid = top.children[top.child_for(key)].load();
-            (mid.children[mid.child_for(key)].load(), fingerprint(key))
-        });
+        let leaves = ahead.each_ref().map(key).map(|key| locate(&top, key));
         for (leaf, print) in &leaves {
             leaf.warm_cell(*print);
         }
         for (leaf, print) in &leaves {
             leaf.warm_records(*print);
         }
+    }
+
+    /// Returns the locations of the newest values of the first `N` keys. A location may belong to another key with the same
+    /// fingerprint.
+    pub(super) fn probable_spots<const N: usize>(
+        &self,
+        keys: &[&[u8]],
+    ) -> [Option<ValueLocation>; N] {
+        let top = self.top.load();
+        let leaves: [_; N] = std::array::from_fn(|at| keys.get(at).map(|key| locate(&top, key)));
+        for (leaf, print) in leaves.iter().flatten() {
+            leaf.warm_cell(*print);
+        }
+        leaves.map(|found| found.and_then(|(leaf, print)| leaf.spot(print, Seq::MAX)))
     }
 
     fn with_leaf<T>(&self, key: &[u8], f: impl FnOnce(&Leaf) -> T) -> T {

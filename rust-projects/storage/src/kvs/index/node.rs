@@ -48,6 +48,7 @@ impl<'a> Bound<'a> {
 }
 
 /// Returns the first eight bytes of a key as a number that sorts like the bytes.
+#[inline]
 pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
     if let Some(&bytes) = key.first_chunk() {
         return u64::from_be_bytes(bytes);
@@ -57,6 +58,18 @@ pub(in crate::kvs) fn head(key: &[u8]) -> u64 {
         .iter()
         .fold(0, |number, &byte| number << 8 | u64::from(byte));
     number.unbounded_shl(8 * (8 - key.len() as u32))
+}
+
+/// Returns the [`head`] of the bytes of `key` from position `start` on.
+#[inline]
+pub(super) fn head_at(key: &[u8], start: usize) -> u64 {
+    let rest = &key[start..];
+    match key.last_chunk() {
+        Some(&last) if rest.len() < 8 => {
+            u64::from_be_bytes(last).unbounded_shl(8 * (8 - rest.len() as u32))
+        }
+        _ => head(rest),
+    }
 }
 
 /// Returns the length of the common prefix, but at most [`PREFIX_MAX`].
@@ -83,6 +96,7 @@ impl Bounds {
     }
 
     /// Returns the number of bounds that are less than `key`; with `or_equal` also counts an equal one.
+    #[inline]
     fn count_below(&self, key: &[u8], or_equal: bool) -> usize {
         let len = self.heads.len();
         if len == 0 {
@@ -94,11 +108,18 @@ impl Bounds {
             Ordering::Greater => return len,
             Ordering::Equal => {}
         }
-        let head = head(&key[prefix_len..]);
+        let head = head_at(key, prefix_len);
         let sure = self.heads.partition_point(|&other| other < head);
         if self.heads.get(sure) != Some(&head) {
             return sure;
         }
+        self.count_below_from(sure, key, or_equal)
+    }
+
+    /// Continues [`Bounds::count_below`] at bound `sure`, which is the first one with the same head as `key`.
+    #[inline(never)]
+    fn count_below_from(&self, sure: usize, key: &[u8], or_equal: bool) -> usize {
+        let head = self.heads[sure];
         let alike = self.heads[sure..].partition_point(|&other| other == head);
         // Compare all bytes of those bounds whose first eight bytes after the prefix are equal to the key's.
         let (mut low, mut high) = (sure, sure + alike);

@@ -36,6 +36,7 @@ use bytes::Bytes;
 
 pub(super) use self::build::LeafBuilder;
 use self::order::Ordered;
+use super::node::head_at;
 use super::version::{Positions, ValueLocation, Version};
 use crate::Seq;
 
@@ -112,11 +113,7 @@ fn probe(print: u32) -> impl Iterator<Item = usize> {
 /// Returns the bytes of a key as 64-bit numbers that sort like the bytes. The last number is padded with zeros.
 fn words_of(key: &[u8]) -> impl Iterator<Item = u64> + '_ {
     let (whole, rest) = key.as_chunks::<8>();
-    let last = (!rest.is_empty()).then(|| {
-        let mut word = [0; 8];
-        word[..rest.len()].copy_from_slice(rest);
-        u64::from_be_bytes(word)
-    });
+    let last = (!rest.is_empty()).then(|| head_at(key, key.len() - rest.len()));
     whole
         .iter()
         .map(|&word| u64::from_be_bytes(word))
