@@ -1,5 +1,7 @@
 //! Commands with which tools examine the server and its keys: TIME, RANDOMKEY, OBJECT and MEMORY.
 
+use std::ops::Bound;
+
 use bytes::Bytes;
 use storage::{Batch, Direction, KeyRange};
 use wire::Reply;
@@ -60,19 +62,28 @@ fn random_position(context: &Context<'_>, mut range: KeyRange) -> Result<Option<
         let Some((first, last)) = ends.filter(|(first, last)| first < last) else {
             break;
         };
+        // Keep the range tight, so that no later step skips the same deleted keys again.
+        (range.start, range.end) = (
+            Bound::Included(first.clone()),
+            Bound::Included(last.clone()),
+        );
         let common = first.iter().zip(&last).take_while(|(a, b)| a == b).count();
         let Some(&lowest) = first.get(common) else {
             // The first key is a prefix of all other keys, like `key:1` and `key:10`. Choose it or exclude it.
             if random_below(10) == 0 {
                 break;
             }
-            range.start = std::ops::Bound::Excluded(first);
+            range.start = Bound::Excluded(first);
             continue;
         };
         let byte = lowest + random_below(u64::from(last[common] - lowest) + 1) as u8;
         let wanted = Bytes::from([&first[..common], &[byte]].concat());
         let found = first_in(&starting_at(&range, &wanted), Direction::Forward)?;
-        range = KeyRange::prefix(&found.unwrap_or(last)[..=common]);
+        let found = found.unwrap_or_else(|| last.clone());
+        if found[common] < last[common] {
+            range.end = KeyRange::prefix(&found[..=common]).end;
+        }
+        range.start = Bound::Included(found);
     }
     Ok(first_in(&range, Direction::Forward)?)
 }

@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use commands::LocalState;
+use commands::{LocalState, Overlay};
 use wire::Reply;
 
-use crate::support::store::Store;
+use crate::support::store::{Metered, Store};
 
 /// Returns a long key, so that the search for a cursor among 300 keys needs several calls.
 fn key(number: usize) -> String {
@@ -86,4 +86,21 @@ fn randomkey_can_return_every_key() {
         seen,
         keys.map(|key| format!("{:?}", Reply::bulk(key))).into()
     );
+}
+
+#[test]
+fn randomkey_skips_each_deleted_key_at_most_once() {
+    let mut store = Store::new();
+    let deleted = Vec::from_iter((0..1000).map(|number| format!("{}{number}", "k".repeat(50))));
+    for key in (1..40).map(|len| "k".repeat(len)).chain(deleted.clone()) {
+        store.run(&["SET", &key, "v"]);
+    }
+    let (_, deletion) = store.decide(&store.data, &[vec!["DEL".into()], deleted].concat());
+    for _ in 0..10 {
+        let metered = Metered::new(&store.data);
+        let mut overlay = Overlay::new(&metered);
+        overlay.apply(deletion.ops());
+        store.decide(&overlay, &["RANDOMKEY"]);
+        assert!(metered.read().keys < 1500);
+    }
 }
