@@ -82,6 +82,8 @@ impl<'a> Calls<'a> {
     fn execute(&mut self, command: &Command<'_>) -> Result<Reply, Limit> {
         let context = Context {
             reader: &self.overlay,
+            // As in Redis, a script that has written may finish. Otherwise it could delete a value and fail to store it again.
+            is_full: self.context.is_full && self.changes.is_empty(),
             ..self.context
         };
         let before = self.changes.len();

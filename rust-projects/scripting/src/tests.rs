@@ -18,6 +18,7 @@ fn stopped_clock() -> Duration {
 struct Store {
     engine: MemoryEngine,
     scripts: Interpreter,
+    is_full: bool,
 }
 
 impl Store {
@@ -25,6 +26,7 @@ impl Store {
         Self {
             engine: MemoryEngine::new(),
             scripts: Interpreter::new(clock),
+            is_full: false,
         }
     }
 
@@ -41,7 +43,7 @@ impl Store {
             scripts: Some(&self.scripts),
             max_reply_bytes: usize::MAX,
             database: Database::default(),
-            is_full: false,
+            is_full: self.is_full,
             local: &LocalState::default(),
         };
         let mut batch = Batch::new();
@@ -349,4 +351,14 @@ fn script_cache_is_bounded_and_keeps_loaded_scripts() {
         store.send(&["EVALSHA", &script::sha1_hex(b"return 1"), "0"]),
         ":1"
     );
+}
+
+#[test]
+fn script_that_has_written_may_exceed_the_memory_limit() {
+    let mut store = Store::new(stopped_clock);
+    store.send(&["SET", "a", "1"]);
+    store.is_full = true;
+    assert!(store.eval("redis.call('set', 'b', 2)").starts_with("-OOM"));
+    store.eval("redis.call('set', 'b', redis.call('getdel', 'a'))");
+    assert_eq!(store.send(&["GET", "b"]), "$1 1");
 }
