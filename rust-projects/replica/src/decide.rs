@@ -10,6 +10,7 @@
 //! - The module `backlog` limits the work of all requests that wait in the log together.
 
 use std::ops::Bound;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 
 use bytes::Bytes;
@@ -86,9 +87,19 @@ pub(crate) struct Moment<'a> {
     pub(crate) local: &'a LocalState,
     /// Present only when the leader executes a request before it is in the log.
     pub(crate) scripts: Option<&'a dyn commands::Scripts>,
+    /// Present together with `scripts`. The leader drops its reference when it no longer needs the result.
+    pub(crate) demand: Option<&'a Weak<()>>,
 }
 
 impl<'a> Moment<'a> {
+    /// Fails if the leader has abandoned the request. No client sees this error.
+    fn check_demand(self) -> storage::Result<()> {
+        match self.demand.map(Weak::strong_count) {
+            Some(0) => Err(Error::TooSlow),
+            _ => Ok(()),
+        }
+    }
+
     pub(crate) fn context(self, reader: &'a dyn Reader, database: Database) -> Context<'a> {
         Context {
             reader,
@@ -229,6 +240,7 @@ pub(crate) fn apply(
     let (mut written, mut replied, mut replies) = (0, 0, Vec::new());
     let mut read_room = MAX_REPLY_BYTES.min(bounds.read_replies);
     for arguments in request {
+        moment.check_demand()?;
         let command = match Command::parse(arguments) {
             Ok(command) => command,
             Err(refusal) => {

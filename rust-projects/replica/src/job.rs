@@ -1,7 +1,7 @@
 //! Executes scripts and watched transactions on a snapshot of the leader's state. The module `scripts` decides when they run.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -45,6 +45,8 @@ pub struct Job {
     read_replies: usize,
     /// `None` for a request that was sent again after it was executed.
     requests: Vec<Option<Request>>,
+    /// See [`Moment::demand`].
+    demand: Weak<()>,
 }
 
 impl std::fmt::Debug for Job {
@@ -71,6 +73,7 @@ impl Job {
         machine: &Machine,
         stamp_ms: u64,
         requests: impl Iterator<Item = (RequestId, &'a Request)>,
+        demand: Weak<()>,
     ) -> Result<Self, MachineError> {
         // Skip exactly the requests that the state machine would skip, because later requests see the changes of earlier ones.
         let mut own = machine.own.clone();
@@ -86,6 +89,7 @@ impl Job {
             read_replies: machine.bounds.read_replies,
             own,
             requests,
+            demand,
         })
     }
 
@@ -94,6 +98,7 @@ impl Job {
     pub fn run(mut self, scripts: &dyn Scripts) -> JobResult {
         let moment = Moment {
             scripts: Some(scripts),
+            demand: Some(&self.demand),
             ..self.own.moment(&self.local)
         };
         let mut overlay = Overlay::new(&*self.view);

@@ -628,6 +628,7 @@ impl MachineMetadata {
             now: self.time,
             local,
             scripts: None,
+            demand: None,
         }
     }
 

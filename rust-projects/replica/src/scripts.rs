@@ -13,11 +13,12 @@
 //! the state from which they were computed. If the log has grown, for example by a membership change, the scripts run again.
 //!
 //! A single Lua operation cannot be interrupted, and can take minutes. So the leader abandons a job that is not finished in time: the other writes
-//! continue, and all scripts are refused until the job has ended.
+//! continue, and all scripts are refused until the job has finished its current command.
 //!
 //! Scripts never conflict with each other or with other writes, and one round of replication serves all that wait. Reads do not wait.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
 use commands::{Command, CommandKind, Version};
@@ -60,6 +61,8 @@ pub(crate) struct ScriptQueue {
     /// Changes of TiKV clients. The caller limits their number.
     pub(crate) changes: Vec<(Client, Changes)>,
     job: Option<Job>,
+    /// Dropping this ends the running job before its next command.
+    demand: Option<Arc<()>>,
 }
 
 impl ScriptQueue {
@@ -189,7 +192,8 @@ impl Replica {
         }
         let waiting = self.scripts.waiting.items.iter().take(MAX_JOB_REQUESTS);
         let requests = waiting.map(|(_, attempt, request)| (attempt.origin, request));
-        self.scripts.job = Some(Job::new(&self.machine, now.steady_ms, requests)?);
+        let demand = Arc::downgrade(self.scripts.demand.insert(Arc::default()));
+        self.scripts.job = Some(Job::new(&self.machine, now.steady_ms, requests, demand)?);
         self.scripts.phase = Phase::Running(self.core.last(), self.now.time);
         Ok(())
     }
@@ -199,7 +203,7 @@ impl Replica {
         let waiting = self.scripts.waiting.take(usize::MAX).into_iter();
         self.refuse_attempts(waiting.map(|(attempt, _)| attempt), Refused::Busy);
         self.open_log()?;
-        self.scripts.phase = Phase::Abandoned(base);
+        (self.scripts.phase, self.scripts.demand) = (Phase::Abandoned(base), None);
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Scripts and watched transactions, which only the leader executes. The simulation in `raft-sim` tests them with random faults.
 
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -311,4 +312,23 @@ fn script_that_cannot_start_does_not_block_writes_forever() {
     cluster.pass(3000);
     assert_eq!(cluster.answer(script), Some(Answer::Refused(Refused::Busy)));
     assert_eq!(cluster.servers[&1].core().last().index, last + 1);
+}
+
+#[test]
+fn abandoned_job_executes_no_further_command() {
+    static HAS_RUN: AtomicBool = AtomicBool::new(false);
+    let scripts = Interpreter::new(|| {
+        HAS_RUN.store(true, Relaxed);
+        Duration::ZERO
+    });
+    let mut cluster = Cluster::of(1, 1..=1, |_| {});
+    cluster.write(1, INCREMENT);
+    let job = cluster.servers.get_mut(&1).unwrap().take_job().unwrap();
+    cluster.pass(10_000);
+    HAS_RUN.store(false, Relaxed);
+    cluster.step(1, Event::Executed(job.run(&scripts)));
+    assert!(!HAS_RUN.load(Relaxed));
+    let client = cluster.write(1, INCREMENT);
+    run_jobs(&mut cluster);
+    assert_eq!(number(&mut cluster, client), 1);
 }
