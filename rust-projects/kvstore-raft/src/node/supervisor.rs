@@ -137,10 +137,16 @@ impl Supervisor {
         };
         let (began, mut is_deleted) = (Instant::now(), false);
         // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
-        while (is_deleted || began.elapsed() < REPAIR_TIMEOUT)
-            && let peers = self.peers()
-            && !peers.is_empty()
-        {
+        while is_deleted || began.elapsed() < REPAIR_TIMEOUT {
+            let peers = self.peers();
+            if peers.is_empty() {
+                if is_usable || self.incoming.is_stop_requested() {
+                    break;
+                }
+                // The damaged state may contain members. Their messages will tell their addresses.
+                self.incoming.drop_during_repair();
+                std::thread::sleep(PAUSE);
+            }
             for (peer, client) in peers {
                 self.incoming.drop_during_repair();
                 let fetch = snapshots::fetch(client.clone(), request.clone(), self.states.clone());

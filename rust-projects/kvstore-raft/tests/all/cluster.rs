@@ -122,13 +122,13 @@ fn cluster_with_damaged_value(removes_hints: bool) -> (Place, Vec<Process>) {
     let mut nodes: Vec<_> = (1..=3).map(|id| place.start(id)).collect();
     assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
     nodes[1].terminate().unwrap();
-    damage_value(&place, removes_hints);
+    damage_value(&place, 2, removes_hints);
     (place, nodes)
 }
 
-/// Changes one byte of the value `precious` on the disk of node 2.
-fn damage_value(place: &Place, removes_hints: bool) {
-    for file in std::fs::read_dir(place.data_dir(2).join("state")).unwrap() {
+/// Changes one byte of the value `precious` on the disk of a node.
+pub(crate) fn damage_value(place: &Place, node: usize, removes_hints: bool) {
+    for file in std::fs::read_dir(place.data_dir(node).join("state")).unwrap() {
         let path = file.unwrap().path();
         match path.extension().and_then(|extension| extension.to_str()) {
             Some("hint") if removes_hints => std::fs::remove_file(path).unwrap(),
@@ -176,7 +176,7 @@ fn stale_reads_do_not_return_older_data_after_a_repair() {
     assert_eq!(place.ask(2, &["SET", "photo", "precious"]), Reply::OK);
     nodes[1].terminate().unwrap();
     nodes[2].kill();
-    damage_value(&place, false);
+    damage_value(&place, 2, false);
     nodes[0].restart().unwrap();
     nodes[1].restart().unwrap();
     let mut client = connect(place.port(2));

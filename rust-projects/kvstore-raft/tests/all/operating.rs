@@ -333,3 +333,20 @@ fn only_one_of_two_simultaneous_nodes_gets_a_number() {
     }
     assert!(accepted > 0);
 }
+
+#[test]
+fn first_node_of_a_grown_cluster_repairs_its_state() {
+    let place = place(3, 1);
+    let mut first = place.start(1);
+    assert_eq!(place.ask(1, &["SET", "photo", "precious"]), Reply::OK);
+    let admin = Admin::new(&place);
+    let _others = [2, 3].map(|id| place.join(id, 1, &place.token_file(1), &[]));
+    for id in [2, 3] {
+        admin.promote(&place, 1, id);
+    }
+    first.terminate().unwrap();
+    crate::cluster::damage_value(&place, 1, true);
+    first.restart().unwrap();
+    place.logs(1, "repaired the state");
+    assert_eq!(place.ask(1, &["GET", "photo"]), Reply::bulk("precious"));
+}
