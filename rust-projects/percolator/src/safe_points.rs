@@ -48,6 +48,10 @@ impl SafePoints {
     /// Longest time to live of a service, in milliseconds: 30 days. A forgotten service must not stop garbage collection for ever.
     pub const MAX_TTL_MS: u64 = 30 * 24 * 60 * 60 * 1000;
 
+    /// The service name that TiKV's placement driver expects from the program that moves the safe point. It does not hold the safe point
+    /// back, so that another program can take over.
+    pub const COLLECTOR: &str = "gc_worker";
+
     /// Creates a safe point at the lowest timestamp: garbage collection may remove nothing yet.
     #[must_use]
     pub fn new() -> Self {
@@ -63,7 +67,11 @@ impl SafePoints {
     /// Moves the safe point up to `wanted`, or as far as the services that are live at the time `now_ms` allow. Returns the new safe point.
     pub fn advance(&mut self, wanted: Timestamp, now_ms: u64) -> Timestamp {
         self.expire(now_ms);
-        let held = self.services.values().map(|hold| hold.safe_point).min();
+        let others = self
+            .services
+            .iter()
+            .filter(|(name, _)| *name != Self::COLLECTOR);
+        let held = others.map(|(_, hold)| hold.safe_point).min();
         let allowed = held.map_or(wanted, |held| held.min(wanted));
         self.safe_point = self.safe_point.max(allowed);
         self.safe_point
@@ -274,5 +282,12 @@ mod tests {
         points.admit("0", 1).unwrap();
         points.admit("new", 1).unwrap_err();
         points.admit("new", SafePoints::MAX_TTL_MS).unwrap();
+    }
+
+    #[test]
+    fn former_collector_does_not_hold_the_safe_point() {
+        let mut points = SafePoints::new();
+        points.hold(SafePoints::COLLECTOR, at(30), 5000, 0).unwrap();
+        assert_eq!(points.advance(at(50), 0), at(50));
     }
 }

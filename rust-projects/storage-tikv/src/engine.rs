@@ -7,7 +7,7 @@ use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Duration;
 
 use bytes::Bytes;
-use percolator::{LOGICAL_BITS, Timestamp};
+use percolator::{LOGICAL_BITS, SafePoints, Timestamp};
 use proto::tikv::kvrpcpb as kv;
 use storage::{
     Batch, Direction, Engine, EngineKind, Entries, Error, KeyRange, Keys, Limits, Op, Reader,
@@ -280,10 +280,9 @@ impl TikvEngine {
     pub fn collect_garbage(&self, age: Duration) -> Result<()> {
         let now_ms = self.view()?.at.physical_ms();
         let wanted = Timestamp(now_ms.saturating_sub(age.as_millis() as u64) << LOGICAL_BITS);
-        // TiKV's placement driver expects this name from the program that moves the safe point.
-        let lowest = self
-            .client
-            .run(|session| async move { session.hold("gc_worker", wanted, i64::MAX).await })?;
+        let lowest = self.client.run(|session| async move {
+            session.hold(SafePoints::COLLECTOR, wanted, i64::MAX).await
+        })?;
         let safe_point = wanted.min(lowest);
         let (mut next, end) = self.client.all_keys();
         loop {
