@@ -406,7 +406,12 @@ impl Cluster {
             },
             Err(Failure::TooLong) => return Err(Failure::TooLong),
             Err(failure) => {
-                self.state().channels.remove(&route.address);
+                // Forget all routes to this store. Otherwise each of its regions would wait for it again.
+                let mut state = self.state();
+                state.channels.remove(&route.address);
+                state
+                    .routes
+                    .retain(|_, other| other.address != route.address);
                 failure
             }
         };

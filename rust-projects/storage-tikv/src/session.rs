@@ -10,7 +10,7 @@ use proto::tikv::pdpb as pd;
 use storage::{Direction, Error, Result};
 use tokio::time::Instant;
 
-use crate::cluster::{Cluster, Failure, Pauses, Route, backend};
+use crate::cluster::{ATTEMPT, Cluster, Failure, Pauses, Route, backend};
 use crate::view::ValueHash;
 
 /// Maximum number of keys or locks in one reply.
@@ -123,7 +123,8 @@ impl Session {
         while !keys.is_empty() {
             let (mut reply, count) = self
                 .get_some(keys, at, IsolationLevel::Si, &mut limit)
-                .await?;
+                .await
+                .map_err(|error| self.blame_lock(error, &waits))?;
             let errors = errors_in(reply.error, &mut reply.pairs);
             if errors.is_empty() {
                 found.extend(reply.pairs.into_iter().map(|pair| (pair.key, pair.value)));
@@ -198,7 +199,8 @@ impl Session {
                 };
                 route.store().kv_scan(request).await
             };
-            let Some((mut reply, route)) = self.cluster.try_call(&first, self.until, send).await?
+            let reply = self.cluster.try_call(&first, self.until, send).await;
+            let Some((mut reply, route)) = reply.map_err(|error| self.blame_lock(error, &waits))?
             else {
                 scan.limit = self.fewer(scan.limit as usize)? as u32;
                 continue;
@@ -247,11 +249,22 @@ impl Session {
         let locks = errors
             .into_iter()
             .map(|mut error| error.locked.take().ok_or_else(|| refused(&error)));
-        let is_free = self.resolve(locks.collect::<Result<_>>()?).await?;
         waits.attempts += 1;
+        waits.locked_at = Some(Instant::now());
+        let resolved = self.resolve(locks.collect::<Result<_>>()?).await;
+        let is_free = resolved.map_err(|error| self.blame_lock(error, waits))?;
         match is_free || waits.pauses.wait(self.until).await {
             true => Ok(()),
             false => Err(self.contended(waits.attempts)),
+        }
+    }
+
+    /// Returns [`Error::Contended`] if the time limit has ended a request soon after the cluster reported a lock; otherwise `error`.
+    fn blame_lock(&self, error: Error, waits: &Waits) -> Error {
+        let was_locked = waits.locked_at.is_some_and(|at| at + ATTEMPT > self.until);
+        match error {
+            Error::Unreachable { .. } if was_locked => self.contended(waits.attempts),
+            error => error,
         }
     }
 
@@ -458,6 +471,8 @@ impl Session {
 /// The state of a read that waits for locks.
 #[derive(Default)]
 struct Waits {
+    /// The time at which the read has last met a lock.
+    locked_at: Option<Instant>,
     pauses: Pauses,
     attempts: u32,
 }

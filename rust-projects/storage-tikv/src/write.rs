@@ -41,17 +41,6 @@ pub(crate) struct Commit {
     pub(crate) mutations: Vec<kv::Mutation>,
 }
 
-/// Returns the first of `mutations` that one request along `route` can carry.
-fn fitting<'a>(mutations: &'a [kv::Mutation], route: &Route) -> &'a [kv::Mutation] {
-    let mut bytes = 0;
-    let fits = |mutation: &&kv::Mutation| {
-        let has_room = bytes < REQUEST_BYTES;
-        bytes += mutation.key.len() + mutation.value.len() + mutations[0].key.len();
-        has_room && route.contains(&mutation.key)
-    };
-    &mutations[..mutations.iter().take_while(fits).count()]
-}
-
 impl Commit {
     /// Commits the transaction.
     ///
@@ -62,7 +51,7 @@ impl Commit {
         let mut pauses = Pauses::default();
         loop {
             let route = cluster.route(self.primary(), *until).await?;
-            if fitting(&self.mutations, &route).len() < self.mutations.len() {
+            if self.fitting(&self.mutations, &route).len() < self.mutations.len() {
                 match self.prewrite_all().await? {
                     Some(outcome) => return Ok(outcome),
                     None => break,
@@ -106,6 +95,18 @@ impl Commit {
         &self.mutations[0].key
     }
 
+    /// Returns the first of `mutations` that one request along `route` can carry.
+    fn fitting<'a>(&self, mutations: &'a [kv::Mutation], route: &Route) -> &'a [kv::Mutation] {
+        let mut bytes = 0;
+        let fits = |mutation: &&kv::Mutation| {
+            let has_room = bytes < REQUEST_BYTES;
+            // Each lock contains the primary key.
+            bytes += mutation.key.len() + mutation.value.len() + self.primary().len();
+            has_room && route.contains(&mutation.key)
+        };
+        &mutations[..mutations.iter().take_while(fits).count()]
+    }
+
     async fn prewrite(
         &self,
         route: Route,
@@ -132,7 +133,7 @@ impl Commit {
         while let Some(first) = self.mutations.get(locked) {
             let rest = &self.mutations[locked..];
             let send = |route: Route| {
-                let mutations = fitting(rest, &route);
+                let mutations = self.fitting(rest, &route);
                 self.prewrite(route, mutations, false)
             };
             match self
@@ -142,7 +143,7 @@ impl Commit {
                 .await
             {
                 Ok((reply, route)) if reply.errors.is_empty() => {
-                    locked += fitting(rest, &route).len();
+                    locked += self.fitting(rest, &route).len();
                 }
                 failed => {
                     // A request without a reply may have locked its keys.
@@ -165,7 +166,7 @@ impl Commit {
             let request = kv::CommitRequest {
                 context: route.context(self.session.version),
                 start_version: self.start.0,
-                keys: keys_of(fitting(&self.mutations, &route)),
+                keys: keys_of(self.fitting(&self.mutations, &route)),
                 commit_version: commit_ts.0,
             };
             route.store().kv_commit(request).await
@@ -177,7 +178,7 @@ impl Commit {
             .await
         {
             Ok((kv::CommitResponse { error: None, .. }, route)) => {
-                let count = fitting(&self.mutations, &route).len();
+                let count = self.fitting(&self.mutations, &route).len();
                 self.finish(&self.mutations[count..], commit_ts).await;
                 return Ok(Outcome::Committed);
             }

@@ -544,3 +544,29 @@ fn batch_interrupted_by_a_crash_is_written_whole_or_not_at_all() {
         );
     }
 }
+
+#[test]
+fn batch_with_a_long_primary_key_is_written() {
+    let cluster = Cluster::start(1);
+    let options = Options {
+        patience: DEADLINE,
+        ..Options::default()
+    };
+    let (engine, mut batch) = (cluster.patient_engine("long", &options), Batch::new());
+    batch.put(vec![b'!'; storage_tikv::MAX_KEY_BYTES], "");
+    for number in 0..10_000 {
+        batch.put(number.to_string(), "");
+    }
+    engine.write(&batch).unwrap();
+}
+
+#[test]
+fn failure_of_a_node_is_learned_for_all_its_regions() {
+    let mut cluster = Cluster::start_with(3, vec!["--split-at=keyproof/shop%00m".into()]);
+    let engine = cluster.engine("shop");
+    engine.multi_get(&[b"a", b"z"]).unwrap();
+    assert!(engine.known_region(b"z").is_some());
+    cluster.kill(test_support::leader(cluster.place.port(1)));
+    wait_until("another node answers", || engine.get(b"a").is_ok());
+    assert_eq!(engine.known_region(b"z"), None);
+}
