@@ -10,14 +10,14 @@ use crate::support::requests::{channel, context, leader, whole};
 use crate::support::{Cluster, until};
 
 /// A transaction whose client crashes before the end. Its requests are sent without the client library.
-struct Lost {
+pub(crate) struct Lost {
     store: TikvClient<Channel>,
     context: Context,
     start_version: u64,
 }
 
 impl Lost {
-    async fn begin(cluster: &Cluster, client: &TransactionClient) -> Self {
+    pub(crate) async fn begin(cluster: &Cluster, client: &TransactionClient) -> Self {
         let leads = leader(cluster, 1).await;
         Self {
             store: TikvClient::new(channel(cluster, leads).await),
@@ -51,7 +51,13 @@ impl Lost {
         assert!(locked.await.unwrap().into_inner().errors.is_empty());
     }
 
-    async fn prewrite(&mut self, primary: &str, keys: &[&str], lock_ttl: u64, is_locked: bool) {
+    pub(crate) async fn prewrite(
+        &mut self,
+        primary: &str,
+        keys: &[&str],
+        lock_ttl: u64,
+        is_locked: bool,
+    ) {
         let action = match is_locked {
             true => PessimisticAction::DoPessimisticCheck,
             false => PessimisticAction::SkipPessimisticCheck,

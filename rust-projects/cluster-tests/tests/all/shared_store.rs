@@ -8,11 +8,13 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
 use std::time::SystemTime;
 
 use storage::{Direction, KeyRange, Reader};
+use test_support::client_commands::exchange;
 use test_support::{
     DEADLINE, FakeClock, Process, call, connect, free_ports, leader, memory_bytes, skip, until,
 };
 use wire::{Client, Reply};
 
+use crate::lost::Lost;
 use crate::support::Cluster;
 
 /// Starts a cluster whose regions in the namespace `shop` change every 100 ms.
@@ -335,6 +337,59 @@ fn expired_keys_are_removed_from_the_cluster() {
     });
 }
 
+/// Calls `check` while another client repeats a pipeline.
+fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
+    let (running, stopped) = std::sync::mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut client = connect(port);
+            while stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
+                pipeline(&mut client, requests).unwrap();
+            }
+        });
+        check();
+        drop(running);
+    });
+}
+
+#[test]
+fn expired_key_is_removed_while_another_one_is_rewritten() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let (engine, head) = (cluster.engine("shop"), b"rcold");
+    while_repeating(port, &["SET hot 1 PX 1"], || {
+        pipeline(&mut connect(port), &["SET cold 1"]).unwrap();
+        assert!(engine.contains(head).unwrap());
+        pipeline(&mut connect(port), &["PEXPIRE cold 100"]).unwrap();
+        until("the key is removed", || {
+            (!engine.contains(head).unwrap()).then_some(())
+        });
+    });
+}
+
+#[test]
+fn others_are_served_between_the_slow_commands_of_an_exec() {
+    let cluster = cluster(1);
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--threads=1");
+    let _server = Process::start(command).unwrap();
+    let requests = [&["MULTI"][..], &["INFO commandstats"; 200], &["EXEC"]].concat();
+    let pings = |info: &Reply| {
+        format!("{info:?}")
+            .split_once("cmdstat_ping")
+            .map(|(_, rest)| rest[..20].to_owned())
+    };
+    while_repeating(port, &["PING"], || {
+        until("a PING is answered during EXEC", || {
+            let Some(Reply::Array(infos)) = pipeline(&mut connect(port), &requests) else {
+                panic!("EXEC has failed");
+            };
+            (pings(&infos[0]) != pings(&infos[199])).then_some(())
+        });
+    });
+}
+
 #[test]
 fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
     let cluster = Cluster::place(1);
@@ -378,4 +433,20 @@ fn garbage_collection_keeps_what_a_view_needs() {
     assert_eq!(collect().unwrap(), None);
     view.keep("test", 0).unwrap();
     assert!(collect().unwrap_err().to_string().contains("safe point"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scan_that_times_out_fails_no_other_command() {
+    let cluster = Cluster::start(1);
+    cluster.engine("shop");
+    let (_server, port) = server(&cluster);
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rlocked";
+    lost.prewrite(key, &[key], 60_000, false).await;
+    // The commands of a pipeline share a transaction.
+    let replies = exchange(port, "DBSIZE\r\nEXISTS other\r\nQUIT\r\n");
+    assert!(
+        replies.starts_with("-BUSY") && replies.contains(":0"),
+        "{replies}"
+    );
 }

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Admitted, Command, CommandKind, Session};
+use resp_server::overload::MAX_WAIT;
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::{Batch, MemoryEngine};
 use wire::{Protocol, Reply};
 
 use super::transaction::{Done, Task, Watched, context};
-use super::{Server, queues};
+use super::{Host, Server, queues};
 
 /// Maximum number of requests that are taken from the connection at once.
 const MAX_STEPS: usize = 256;
@@ -56,13 +57,16 @@ impl RemoteHandler {
     }
 
     /// Takes requests as long as they only read or write data. Any other request is the last one, because its result may change the session.
-    fn admit_all(&mut self, requests: &mut Requests) {
+    async fn admit_all(&mut self, requests: &mut Requests) {
         while self.steps.len() < MAX_STEPS
             && let Some(request) = requests.take()
         {
-            let is_last = Command::parse(&request.args)
-                .is_ok_and(|command| command.flow() == CommandKind::Connection);
-            let action = self.admit(&request.args);
+            let command = Command::parse(&request.args).ok();
+            let is_last = command.is_some_and(|command| command.flow() == CommandKind::Connection);
+            let action = match command.is_some_and(is_slow_locally) {
+                true => self.admit_slow(&request.args).await,
+                false => self.admit(&request.args, false),
+            };
             self.steps.push_back(Step {
                 action,
                 protocol: self.session.reply_protocol(),
@@ -77,12 +81,28 @@ impl RemoteHandler {
         }
     }
 
-    fn admit(&mut self, args: &[Bytes]) -> Action {
+    /// Admits a request after the slow commands of other connections.
+    async fn admit_slow(&mut self, args: &[Bytes]) -> Action {
+        let (server, arrived) = (Arc::clone(&self.server), coarse_time());
+        self.report_memory();
+        let _turn = server.slow_command.lock().await;
+        tokio::task::yield_now().await;
+        self.client.wait_for_memory().await;
+        let action = self.admit(args, coarse_time() - arrived > MAX_WAIT);
+        if let Action::Reply(reply) = &action {
+            self.client
+                .set_memory(Memory::Replies, reply.memory_bytes());
+        }
+        action
+    }
+
+    fn admit(&mut self, args: &[Bytes], is_late: bool) -> Action {
         let server = Arc::clone(&self.server);
-        match self
-            .session
-            .admit(args, &*server, server.limits.batch_bytes)
-        {
+        let host = Host {
+            server: &server,
+            is_late,
+        };
+        match self.session.admit(args, &host, server.limits.batch_bytes) {
             Admitted::Reply(reply) => Action::Reply(reply),
             Admitted::Close(reply) => Action::Close(reply),
             Admitted::Unwatch(reply) => {
@@ -149,7 +169,7 @@ impl RemoteHandler {
     async fn finish(&mut self, task: &Task, done: Done) -> Option<Reply> {
         if task.watched.is_some() {
             return Some(match done.reply {
-                Reply::Array(replies) => self.finish_exec(task, replies),
+                Reply::Array(replies) => self.finish_exec(task, replies).await,
                 refusal => refusal,
             });
         }
@@ -164,15 +184,27 @@ impl RemoteHandler {
 
     /// Executes the commands about the connection in a committed transaction, and puts their results into `replies`. If the replies become too
     /// large, refuses a transaction that only reads. In another transaction, refuses only the remaining commands about the connection.
-    fn finish_exec(&mut self, task: &Task, mut replies: Vec<Reply>) -> Reply {
+    async fn finish_exec(&mut self, task: &Task, mut replies: Vec<Reply>) -> Reply {
+        let (server, arrived) = (Arc::clone(&self.server), coarse_time());
+        // Keep the turn until the end, because the memory budget counts the new replies only then.
+        let mut turn = None;
         let (mut size, mut refusal) = (self.server.exec_size(), None);
-        let commands = task.requests.iter().zip(task.commands());
-        for ((args, command), reply) in commands.zip(&mut replies) {
-            if command.flow() == CommandKind::Connection {
+        let is_late = || coarse_time() - arrived > MAX_WAIT;
+        for (args, reply) in task.requests.iter().zip(&mut replies) {
+            if let Some(command) = Command::parse(args)
+                .ok()
+                .filter(|command| command.flow() == CommandKind::Connection)
+            {
+                if is_slow_locally(command) && !is_late() {
+                    if turn.is_none() {
+                        turn = Some(server.slow_command.lock().await);
+                    }
+                    tokio::task::yield_now().await;
+                }
                 // The following commands have already used the database of a SELECT.
                 if let Some(refusal) = refusal.as_ref().filter(|_| command.name() != "SELECT") {
                     reply.clone_from(refusal);
-                } else if let Action::Reply(own) = self.admit(args) {
+                } else if let Action::Reply(own) = self.admit(args, is_late()) {
                     *reply = own;
                 }
             }
@@ -323,6 +355,11 @@ impl RemoteHandler {
     }
 }
 
+/// Returns true if a command can be slow, and does not run on a thread for transactions.
+fn is_slow_locally(command: Command<'_>) -> bool {
+    command.flow() == CommandKind::Connection && commands::can_be_slow(&command)
+}
+
 /// Returns the databases that a task empties, if it is FLUSHDB or FLUSHALL outside of a transaction.
 fn flushed(task: &Task) -> Option<Vec<commands::Database>> {
     match task
@@ -347,7 +384,7 @@ impl Handler for RemoteHandler {
 
     async fn handle(&mut self, requests: &mut Requests, replies: &mut Vec<u8>) -> Next {
         if self.steps.is_empty() {
-            self.admit_all(requests);
+            self.admit_all(requests).await;
         }
         if self.steps.is_empty() {
             return Next::Read;

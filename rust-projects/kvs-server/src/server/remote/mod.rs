@@ -55,6 +55,9 @@ struct Server {
     local: commands::LocalState,
     queues: Queues,
     large_reads: LargeReads,
+    /// Held during slow commands that need no transaction, such as CLIENT LIST. They run on the threads that serve all connections, so only
+    /// one runs at a time, and other connections are served after it.
+    slow_command: tokio::sync::Mutex<()>,
     /// Number of transactions that were started, including those that only read and those that were repeated.
     attempts: Counter,
     /// Number of transactions that have ended.
@@ -153,6 +156,7 @@ impl Server {
             }),
             local: commands::LocalState::default(),
             queues: Queues::new(memory::start_threads(budget_bytes)?),
+            slow_command: tokio::sync::Mutex::default(),
             attempts: Counter::default(),
             transactions: Counter::default(),
             unknown_outcomes: Counter::default(),
@@ -196,12 +200,14 @@ impl Server {
         })
     }
 
-    /// Removes the keys that have expired at or after `since`. Stops after a conflict, so that only one of several servers continues.
+    /// Removes the keys that have expired at or after `since`. Pauses after a conflict, so that only one of several servers continues.
+    /// Then takes fewer keys, because a client may keep writing one of them.
     fn remove_expired_keys(&self, mut since: StoreTime) -> commands::Result<()> {
+        let mut limit = EXPIRE_KEYS;
         loop {
-            let mut is_repeated = false;
+            let mut tried = None;
             let swept = self.engine.transact(|view, _| -> commands::Result<_> {
-                if std::mem::replace(&mut is_repeated, true) {
+                if tried.is_some() {
                     return Ok(Default::default());
                 }
                 let (reader, mut batch) = (
@@ -211,12 +217,19 @@ impl Server {
                 let swept = keyspace::expire_since(
                     &reader,
                     (since, self.time_of(view)),
-                    EXPIRE_KEYS,
+                    limit,
                     keyspace::EXPIRY_STEP_BYTES / 4,
                     &mut batch,
                 )?;
-                Ok((swept, Changes::of(&batch, &reader)?))
+                tried = Some(swept.entries);
+                Ok((Some(swept), Changes::of(&batch, &reader)?))
             })?;
+            let Some(swept) = swept else {
+                limit = tried.unwrap_or(limit).div_ceil(2);
+                std::thread::sleep(EXPIRE_PAUSE);
+                continue;
+            };
+            limit = EXPIRE_KEYS.min(2 * limit);
             self.expired_keys.add(swept.keys as u64);
             match swept.reached {
                 Some(reached) if swept.has_more => since = reached,
@@ -226,9 +239,20 @@ impl Server {
     }
 }
 
-impl ServerInfo for Server {
+/// The server as one request sees it.
+struct Host<'a> {
+    server: &'a Server,
+    /// True if the request has waited for too long (see [`resp_server::overload`]).
+    is_late: bool,
+}
+
+impl ServerInfo for Host<'_> {
+    fn is_overloaded(&self) -> bool {
+        self.is_late
+    }
+
     fn connections(&self) -> &dyn Connections {
-        &*self.clients
+        &*self.server.clients
     }
 
     fn start_backup(&self) -> wire::Reply {
@@ -236,24 +260,25 @@ impl ServerInfo for Server {
     }
 
     fn info(&self, sections: &[String]) -> String {
-        let mut info = self.clients.info(sections);
+        let server = self.server;
+        let mut info = server.clients.info(sections);
         info.set("Server", "kvs_server_version", env!("CARGO_PKG_VERSION"));
-        info.set("Server", "engine", self.engine.kind());
-        info.set("Server", "store", self.engine.address());
-        info.set("Stats", "expired_keys", self.expired_keys.get());
-        info.set("Stats", "store_transactions", self.transactions.get());
-        info.set("Stats", "store_attempts", self.attempts.get());
+        info.set("Server", "engine", server.engine.kind());
+        info.set("Server", "store", server.engine.address());
+        info.set("Stats", "expired_keys", server.expired_keys.get());
+        info.set("Stats", "store_transactions", server.transactions.get());
+        info.set("Stats", "store_attempts", server.attempts.get());
         info.set(
             "Stats",
             "store_unknown_outcomes",
-            self.unknown_outcomes.get(),
+            server.unknown_outcomes.get(),
         );
         info.set("Replication", "connected_slaves", 0);
         info.into_text()
     }
 
     fn config(&self) -> Vec<(&'static str, String)> {
-        self.clients.parameters()
+        self.server.clients.parameters()
     }
 
     fn version(&self) -> &'static str {

@@ -213,33 +213,43 @@ fn tasks_of(jobs: &mut Vec<Job>) -> Vec<(Arc<Task>, Duration)> {
     tasks
 }
 
-/// Executes one transaction with the first jobs of a queue. Returns the jobs that it has taken but not executed.
+/// Executes the first jobs of a queue. Returns the jobs that it has taken but not executed.
 fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
     server.large_reads.wait_for_memory();
-    let mut jobs = server.queues.take(id);
-    let mut tasks = tasks_of(&mut jobs);
-    if thread == Thread::Spare {
-        // Treat the tasks as late, so that only the cheap ones are executed.
-        for (_, waited) in &mut tasks {
-            *waited = (*waited).max(MAX_WAIT + Duration::from_millis(1));
+    let (mut jobs, mut postponed) = (server.queues.take(id), Vec::new());
+    let mut remaining = loop {
+        let mut tasks = tasks_of(&mut jobs);
+        if thread == Thread::Spare {
+            // Treat the tasks as late, so that only the cheap ones are executed.
+            for (_, waited) in &mut tasks {
+                *waited = (*waited).max(MAX_WAIT + Duration::from_millis(1));
+            }
         }
-    }
-    let Some(first) = jobs.first() else {
-        return jobs;
+        let Some(first) = jobs.first() else {
+            break jobs;
+        };
+        let give_up_at = (id.kind == Kind::Writes).then(|| first.queued_at + MAX_CONFLICT_WAIT);
+        let place = Place::new();
+        let transaction = || execute(server, &tasks, thread, &place, give_up_at);
+        let conflict = match catch_unwind(AssertUnwindSafe(transaction)) {
+            Ok(Ok(results)) => break finish(jobs, results),
+            Ok(Err(conflict)) => conflict,
+            // A panic must not block the queue for ever. It closes the connections of this transaction.
+            Err(_) => break Vec::new(),
+        };
+        let is_slow = conflict.tasks.iter().any(|&at| tasks[at].0.can_be_slow());
+        let queue = server.queues.contend(id, &conflict.key, is_slow);
+        let divided = Divided::new(jobs, &conflict);
+        for mut job in divided.conflicting {
+            job.contended = Some(Arc::clone(&queue));
+            enqueue(server, *queue, job);
+        }
+        postponed.splice(..0, divided.not_executed);
+        // Add no jobs to the next attempt. Otherwise a new one could conflict in each attempt, and these would never finish.
+        jobs = divided.repeated;
     };
-    let give_up_at = (id.kind == Kind::Writes).then(|| first.queued_at + MAX_CONFLICT_WAIT);
-    let place = Place::new();
-    let transaction = || execute(server, &tasks, thread, &place, give_up_at);
-    match catch_unwind(AssertUnwindSafe(transaction)) {
-        Ok(Ok(results)) => finish(jobs, results),
-        Ok(Err(conflict)) => {
-            let is_slow = conflict.tasks.iter().any(|&at| tasks[at].0.can_be_slow());
-            let queue = server.queues.contend(id, &conflict.key, is_slow);
-            move_conflicting(server, jobs, &conflict, &queue)
-        }
-        // A panic must not block the queue for ever. It closes the connections of this transaction.
-        Err(_) => Vec::new(),
-    }
+    remaining.append(&mut postponed);
+    remaining
 }
 
 /// Passes `results` to the first jobs. Returns the other jobs.
@@ -257,30 +267,43 @@ fn finish(jobs: Vec<Job>, results: Vec<Done>) -> Vec<Job> {
     postponed
 }
 
-/// Moves the jobs that have caused `conflict` to `queue`. Returns the other jobs.
-fn move_conflicting(
-    server: &Arc<Server>,
-    jobs: Vec<Job>,
-    conflict: &Conflict,
-    queue: &Arc<QueueId>,
-) -> Vec<Job> {
-    let (mut own_tasks, mut others) = (0..0, Vec::new());
-    for mut job in jobs {
-        own_tasks = own_tasks.end..own_tasks.end + job.tasks.len();
-        match conflict.tasks.range(own_tasks.clone()).next() {
-            Some(_) => {
-                job.contended = Some(Arc::clone(queue));
-                enqueue(server, **queue, job);
+/// The jobs of a transaction that a conflict has ended.
+#[derive(Default)]
+struct Divided {
+    conflicting: Vec<Job>,
+    /// The other jobs that were executed.
+    repeated: Vec<Job>,
+    not_executed: Vec<Job>,
+}
+
+impl Divided {
+    fn new(jobs: Vec<Job>, conflict: &Conflict) -> Self {
+        let (mut own_tasks, mut divided) = (0..0, Self::default());
+        for job in jobs {
+            own_tasks = own_tasks.end..own_tasks.end + job.tasks.len();
+            match conflict.tasks.range(own_tasks.clone()).next() {
+                Some(_) => divided.conflicting.push(job),
+                None if own_tasks.start < conflict.executed => divided.repeated.push(job),
+                None => divided.not_executed.push(job),
             }
-            None => others.push(job),
         }
+        divided
     }
-    others
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn job(tasks: Vec<Weak<Task>>) -> Job {
+        Job {
+            tasks,
+            client: Weak::new(),
+            queued_at: Instant::now(),
+            contended: None,
+            results: oneshot::channel().0,
+        }
+    }
 
     #[test]
     fn job_of_a_closed_connection_is_dropped() {
@@ -290,18 +313,27 @@ mod tests {
                 vec!["INCR".into(), key.into()],
             ))
         };
-        let job = |task: &Arc<Task>| Job {
-            tasks: vec![Arc::downgrade(task)],
-            client: Weak::new(),
-            queued_at: Instant::now(),
-            contended: None,
-            results: oneshot::channel().0,
-        };
+        let job = |task| job(vec![Arc::downgrade(task)]);
         let (closed, open) = (task("closed"), task("open"));
         let mut jobs = vec![job(&closed), job(&open)];
         drop(closed);
         let tasks = tasks_of(&mut jobs);
         assert_eq!((jobs.len(), tasks.len()), (1, 1));
         assert!(Arc::ptr_eq(&tasks[0].0, &open));
+    }
+
+    #[test]
+    fn only_executed_jobs_without_the_conflict_are_repeated() {
+        let jobs = (1..=4).map(|tasks| job((0..tasks).map(|_| Weak::new()).collect()));
+        let conflict = Conflict {
+            key: Bytes::new(),
+            tasks: [2].into(),
+            executed: 4,
+        };
+        let divided = Divided::new(jobs.collect(), &conflict);
+        let sizes = |jobs: &[Job]| Vec::from_iter(jobs.iter().map(|job| job.tasks.len()));
+        assert_eq!(sizes(&divided.conflicting), [2]);
+        assert_eq!(sizes(&divided.repeated), [1, 3]);
+        assert_eq!(sizes(&divided.not_executed), [4]);
     }
 }

@@ -9,7 +9,7 @@ use commands::{Database, keyspace};
 use storage::{Direction, Entries, Error, KeyRange, Keys, Reader, Result, Usage};
 use storage_tikv::{MAX_BATCH_KEYS, MAX_KEY_BYTES, View};
 
-use super::FULL_BYTES;
+use super::{FULL_BYTES, PATIENCE};
 
 /// Maximum number of keys that are fetched together.
 const FETCH_KEYS: usize = 256;
@@ -19,7 +19,8 @@ const FEW_KEYS: usize = 16;
 const FEWEST_KEYS: usize = 4;
 /// Size of the fetched values, in bytes, at which the reader forgets them.
 const MAX_CACHED_BYTES: usize = 16 << 20;
-/// Number of requests to the cluster above which a task is long. Only long tasks have a time limit: the others must survive an election.
+/// Number of requests to the cluster above which a task is long. The time limit of a long task includes its time in the queue. A short
+/// task may always read for [`PATIENCE`], so that it survives an election.
 const SHORT_REQUESTS: usize = 256;
 /// The same for a task that has used up its time in the queue.
 pub(super) const CHEAP_REQUESTS: usize = 16;
@@ -27,6 +28,10 @@ pub(super) const CHEAP_REQUESTS: usize = 16;
 const BYTES_PER_REQUEST: usize = 16 << 10;
 /// Number of bytes above which the reads of a task are large.
 const LARGE_READ_BYTES: usize = 4 << 20;
+/// Time after which a transaction takes no further task, if it has sent more than [`SHARED_REQUESTS`].
+const FULL_READ_TIME: Duration = Duration::from_millis(500);
+/// Number of requests that can fetch the keys of a full transaction. If these are slow, smaller transactions would make the cluster even slower.
+const SHARED_REQUESTS: usize = 4;
 
 /// How many of the expected keys a reader fetches together.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,6 +48,7 @@ pub(super) struct TransactionReader<'a> {
     prefetch: Prefetch,
     /// Waits, at most until a deadline, until a large read may continue. Returns false if it may not.
     admit_large: &'a (dyn Fn(Instant) -> bool + Sync),
+    began: Instant,
     state: Mutex<State<'a>>,
 }
 
@@ -58,6 +64,17 @@ struct State<'a> {
     requests: Requests,
     /// Size of all values that were fetched, including the forgotten ones.
     fetched_bytes: usize,
+    /// Number of requests that all tasks have sent.
+    sent_requests: usize,
+    /// True if a request for expected keys has failed.
+    has_prefetch_failed: bool,
+}
+
+impl State<'_> {
+    fn count_request(&mut self) -> Result<()> {
+        self.sent_requests += 1;
+        self.requests.add(Instant::now())
+    }
 }
 
 /// The requests to the cluster that the current task has sent.
@@ -66,7 +83,9 @@ struct Requests {
     count: usize,
     /// Number of requests above which the task is long.
     max_short: usize,
+    /// The deadline if the task is long.
     deadline: Option<Instant>,
+    short_deadline: Option<Instant>,
     /// Size of the keys and values that the task has read, without chunks.
     bytes: usize,
     /// Total length of the values with chunks whose heads the task has read.
@@ -83,6 +102,7 @@ impl Requests {
                 false => SHORT_REQUESTS,
             },
             deadline: Some(now + max_time),
+            short_deadline: Some(now + PATIENCE),
             ..Self::default()
         }
     }
@@ -99,15 +119,19 @@ impl Requests {
         self.chunked_bytes += chunked.unwrap_or(0);
     }
 
-    /// Counts a request at the time `now`. Fails if a long task has reached its deadline.
+    /// Counts a request at the time `now`. Fails if the task has reached its deadline.
     fn add(&mut self, now: Instant) -> Result<()> {
         self.count += 1;
         self.check(now)
     }
 
-    /// Fails if the task is long, and has reached its deadline at the time `now`.
+    /// Fails if the task has reached its deadline at the time `now`.
     fn check(&self, now: Instant) -> Result<()> {
-        if self.is_long() && self.deadline.is_some_and(|deadline| now >= deadline) {
+        let deadline = match self.is_long() {
+            true => self.deadline,
+            false => self.short_deadline,
+        };
+        if deadline.is_some_and(|deadline| now >= deadline) {
             return Err(Error::TooSlow);
         }
         Ok(())
@@ -126,6 +150,7 @@ impl<'a> TransactionReader<'a> {
             view,
             prefetch,
             admit_large,
+            began: Instant::now(),
             state: Mutex::new(State {
                 cache: HashMap::new(),
                 cached_bytes: 0,
@@ -138,6 +163,8 @@ impl<'a> TransactionReader<'a> {
                 heads: BTreeSet::new(),
                 requests: Requests::default(),
                 fetched_bytes: 0,
+                sent_requests: 0,
+                has_prefetch_failed: false,
             }),
         }
     }
@@ -147,18 +174,31 @@ impl<'a> TransactionReader<'a> {
         lock(&self.state).requests = Requests::new(Instant::now(), max_time);
     }
 
+    /// Returns the view for one request of the current task that this reader cannot send. Fails if the task has reached its deadline.
+    pub(super) fn request(&self) -> Result<&'a View> {
+        lock(&self.state).count_request()?;
+        Ok(self.view)
+    }
+
     /// Returns true if the current task has sent many requests.
     pub(super) fn is_long_task(&self) -> bool {
         lock(&self.state).requests.is_long()
     }
 
-    /// Returns true if the tasks have read more than the reader can keep.
+    /// Returns true if a request has failed that was also for the keys of later commands.
+    pub(super) fn has_prefetch_failed(&self) -> bool {
+        lock(&self.state).has_prefetch_failed
+    }
+
+    /// Returns true if the tasks have read more than the reader can keep, or for too long.
     pub(super) fn is_full(&self) -> bool {
         let max_bytes = match self.prefetch {
             Prefetch::Few => FULL_BYTES / 4,
             Prefetch::Many | Prefetch::FewAtFirst => MAX_CACHED_BYTES,
         };
-        lock(&self.state).fetched_bytes > max_bytes
+        let state = lock(&self.state);
+        state.fetched_bytes > max_bytes
+            || (state.sent_requests > SHARED_REQUESTS && self.began.elapsed() >= FULL_READ_TIME)
     }
 
     /// Returns the time for which the current task has waited for the large reads of other transactions.
@@ -183,12 +223,12 @@ impl<'a> TransactionReader<'a> {
         mut items: impl Iterator<Item = Result<T>>,
     ) -> impl Iterator<Item = Result<T>> {
         (0..).map_while(move |number| {
-            if number % FETCH_KEYS == 0
-                && let Err(error) = lock(&self.state).requests.add(Instant::now())
-            {
-                return Some(Err(error));
-            }
-            items.next()
+            // Any item can need a request, because a page ends with its region.
+            let checked = match number % FETCH_KEYS {
+                0 => lock(&self.state).count_request(),
+                _ => lock(&self.state).requests.check(Instant::now()),
+            };
+            checked.err().map(Err).or_else(|| items.next())
         })
     }
 
@@ -221,12 +261,13 @@ impl Reader for TransactionReader<'_> {
             if state.cached_bytes > MAX_CACHED_BYTES {
                 (state.cache, state.cached_bytes) = Default::default();
             }
-            state.requests.add(Instant::now())?;
+            state.count_request()?;
             let expected = state.expected.by_ref().take(state.fetch_keys - 1);
             let keys: Vec<_> = expected.chain([key.clone()]).collect();
             let values = self
                 .view
-                .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())?;
+                .multi_get(&keys.iter().map(AsRef::as_ref).collect::<Vec<_>>())
+                .inspect_err(|_| state.has_prefetch_failed = keys.len() > 1)?;
             if self.prefetch != Prefetch::Few {
                 state.fetch_keys = keys_that_fit(&values);
             }
@@ -294,13 +335,21 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_long_task_fails_at_its_deadline() {
+    fn only_a_long_task_loses_its_time_in_the_queue() {
         let early = Instant::now();
-        let late = early + Duration::from_secs(5);
+        let late = early + PATIENCE / 2;
         let mut requests = Requests::new(early, late - early);
         assert!((0..SHORT_REQUESTS).all(|_| requests.add(late).is_ok()));
         assert!(requests.add(early).is_ok());
         assert!(matches!(requests.add(late), Err(Error::TooSlow)));
+    }
+
+    #[test]
+    fn task_with_few_slow_requests_has_a_time_limit() {
+        let now = Instant::now();
+        let mut requests = Requests::new(now, PATIENCE);
+        assert!(requests.add(now + PATIENCE / 2).is_ok());
+        assert!(matches!(requests.add(now + PATIENCE), Err(Error::TooSlow)));
     }
 
     #[test]

@@ -149,6 +149,8 @@ pub(super) struct Conflict {
     pub(super) key: Bytes,
     /// The indexes of the tasks that use the key.
     pub(super) tasks: BTreeSet<usize>,
+    /// Number of tasks that fitted into the transaction.
+    pub(super) executed: usize,
 }
 
 /// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
@@ -176,7 +178,15 @@ pub(super) fn execute<'a>(
             let users = (0..used_keys.len()).filter(|&at| used_keys[at].contains(&key));
             let tasks: BTreeSet<_> = users.collect();
             if !tasks.is_empty() {
-                return Ok((Err(Conflict { key, tasks }), Changes::default()));
+                let executed = used_keys.len();
+                return Ok((
+                    Err(Conflict {
+                        key,
+                        tasks,
+                        executed,
+                    }),
+                    Changes::default(),
+                ));
             }
         }
         let accepted = tasks
@@ -220,24 +230,25 @@ fn attempt(
     let (mut results, mut used_keys) = (Vec::new(), Vec::new());
     for (task, waited) in tasks {
         let mut keys = Vec::new();
-        results.push(match transaction.add(task, *waited, &mut keys) {
+        let result = transaction.add(task, *waited, &mut keys);
+        let has_timed_out = matches!(
+            result,
+            Err(commands::Error::Storage(
+                Error::Unreachable { .. } | Error::Contended { .. }
+            ))
+        );
+        results.push(match result {
             Ok(reply) => Done {
                 reply,
                 at: Some((view.timestamp(), transaction.now())),
                 is_too_large: false,
             },
             // The other tasks would wait as long again, one after the other.
-            Err(
-                error @ commands::Error::Storage(
-                    Error::Unreachable { .. } | Error::Contended { .. },
-                ),
-            ) => {
-                return Err(error);
-            }
+            Err(error) if has_timed_out && reader.has_prefetch_failed() => return Err(error),
             Err(error) => Done::failed(&error),
         });
         used_keys.push(keys);
-        if transaction.is_full() {
+        if has_timed_out || transaction.is_full() {
             break;
         }
     }
@@ -315,10 +326,11 @@ impl Transaction<'_, '_> {
             }
             result => result?,
         };
-        let changes = Changes {
-            locks,
-            ..Changes::of(&batch, &self.overlay)?
-        };
+        // For FLUSHDB, this reads all keys.
+        let began = Instant::now();
+        let changes = Changes::of(&batch, &self.overlay);
+        self.slow_time += began.elapsed();
+        let changes = Changes { locks, ..changes? };
         if task.writes() {
             changes.check()?;
         }
@@ -417,7 +429,7 @@ impl Transaction<'_, '_> {
                 .push((&key[..], ValueHash::of(head.as_ref())));
         }
         for ((are_absent, since), seen) in by_time {
-            if self.view.change_after(&seen, since)?.is_some() {
+            if self.reader.request()?.change_after(&seen, since)?.is_some() {
                 for (key, _) in seen {
                     if !are_absent || !self.has_stayed_absent(key, watched[key])? {
                         return Ok(false);
@@ -435,7 +447,7 @@ impl Transaction<'_, '_> {
         (since, watched_at): (Timestamp, StoreTime),
     ) -> commands::Result<bool> {
         let absent = [(key, ValueHash::of(None))];
-        let Some(changed) = self.view.change_after(&absent, since)? else {
+        let Some(changed) = self.reader.request()?.change_after(&absent, since)? else {
             return Ok(true);
         };
         let Some(before) = changed
@@ -444,14 +456,21 @@ impl Transaction<'_, '_> {
         else {
             return Ok(false);
         };
-        let head_at = |at| self.server.engine.view_at(at).get(key);
+        let head_at = |at| {
+            self.reader.request()?;
+            self.server.engine.view_at(at).get(key)
+        };
         let head = head_at(since)?;
         let expiry = head
             .as_ref()
             .and_then(|head| keyspace::expiry_in(key, head));
         Ok(expiry.is_some_and(|at| watched_at.has_passed(at))
             && head_at(before)? == head
-            && self.view.change_after(&absent, changed)?.is_none())
+            && self
+                .reader
+                .request()?
+                .change_after(&absent, changed)?
+                .is_none())
     }
 }
 
