@@ -51,6 +51,7 @@ async function login() {
   for (let round = 0; round < ROUNDS; round++) {
     const page = await browser.newPage();
     await page.goto(`${service}/login/start`);
+    await page.getByLabel("Your wallet file").waitFor();
     await page.getByLabel("Your wallet file").setInputFiles(join(place, "ann"));
     await page.locator("#agree:enabled").waitFor();
     const [began, leaving] = [performance.now(), page.waitForRequest((request) => request.url().startsWith(service))];

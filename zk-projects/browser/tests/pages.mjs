@@ -18,7 +18,14 @@ async function newPage() {
 async function startLogin(page, service, wallet) {
   await page.goto(service);
   await page.getByRole("link", { name: "Log in" }).click();
-  await page.getByLabel("Your wallet file").setInputFiles(join(place, wallet));
+  await chooseWallet(page, wallet);
+}
+
+/** Waits until the page's script shows the input: unlike a person, Playwright would also fill a hidden one. */
+async function chooseWallet(page, wallet) {
+  const input = page.getByLabel("Your wallet file");
+  await input.waitFor();
+  await input.setInputFiles(join(place, wallet));
 }
 
 /** Agrees, and returns the service's greeting. */
@@ -60,7 +67,7 @@ async function login() {
   await startLogin(attacker, shop, "ben");
   await attacker.getByText("does not allow your region").waitFor();
   await victim.goto(attacker.url());
-  await victim.getByLabel("Your wallet file").setInputFiles(join(place, "ann"));
+  await chooseWallet(victim, "ann");
   await victim.getByRole("button", { name: "Agree" }).click();
   await victim.getByText("not valid for this browser's request").waitFor();
 
