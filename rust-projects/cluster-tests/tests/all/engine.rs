@@ -554,7 +554,7 @@ fn batch_with_a_long_primary_key_is_written() {
     };
     let (engine, mut batch) = (cluster.patient_engine("long", &options), Batch::new());
     batch.put(vec![b'!'; storage_tikv::MAX_KEY_BYTES], "");
-    for number in 0..10_000 {
+    for number in 0..14_000 {
         batch.put(number.to_string(), "");
     }
     engine.write(&batch).unwrap();
