@@ -59,13 +59,6 @@ impl StoreTime {
         Self { offset_ms, ..self }
     }
 
-    /// Returns the time that is `ms` milliseconds earlier, with the same offset.
-    #[must_use]
-    pub fn earlier_by(self, ms: u64) -> Self {
-        let steady_ms = self.steady_ms.saturating_sub(ms);
-        Self { steady_ms, ..self }
-    }
-
     /// Returns the time after a restart; `self` is the time at which the store stopped. The wall clock shows how long the store was stopped. If the wall
     /// clock was set back, only the offset changes.
     #[must_use]

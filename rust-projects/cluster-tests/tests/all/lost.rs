@@ -36,7 +36,7 @@ impl Lost {
         keys.iter().map(mutation).collect()
     }
 
-    async fn lock(&mut self, primary: &str, keys: &[&str], lock_ttl: u64) {
+    pub(crate) async fn lock(&mut self, primary: &str, keys: &[&str], lock_ttl: u64) {
         let locked = self
             .store
             .kv_pessimistic_lock(kvrpcpb::PessimisticLockRequest {

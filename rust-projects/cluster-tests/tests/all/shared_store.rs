@@ -450,3 +450,20 @@ async fn scan_that_times_out_fails_no_other_command() {
         "{replies}"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_key_that_always_conflicts_is_skipped() {
+    let cluster = Cluster::start(1);
+    let (engine, mut batch) = (cluster.engine("shop"), storage::Batch::new());
+    commands::keyspace::set(&mut batch, b"used", b"", Some(1));
+    commands::keyspace::set(&mut batch, b"later", b"", Some(2));
+    storage::Engine::write(&engine, &batch).unwrap();
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rused";
+    lost.lock(key, &[key], 600_000).await;
+    let _server = server(&cluster);
+    until("the other key is removed", || {
+        (!engine.contains(b"rlater").unwrap()).then_some(())
+    });
+    assert!(engine.contains(b"rused").unwrap());
+}

@@ -43,7 +43,7 @@ pub(crate) use head::{Content, Head};
 pub use head::{PREFETCH_KEYS, Value, chunked_len_in, encode, expiry_in, prefetch};
 pub use repair::{Repair, repair};
 pub(crate) use slot::Slot;
-pub use sweep::{EXPIRY_STEP_BYTES, Swept, expire_due, expire_since, next_expiry};
+pub use sweep::{EXPIRY_STEP_BYTES, ExpiryList, Swept, expire_due, expire_entries, next_expiry};
 pub(crate) use sweep::{ExpiryEntry, expired_keys};
 
 use crate::Result;

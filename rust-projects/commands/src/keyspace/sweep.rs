@@ -22,8 +22,6 @@ pub struct Swept {
     pub keys: usize,
     /// True if a limit was reached before all due entries were removed.
     pub has_more: bool,
-    /// The time of the last removed entry. The next call of [`expire_since`] can begin there.
-    pub reached: Option<StoreTime>,
 }
 
 /// Removes up to `limit` due expiry entries, and the values that expire at those times. Takes no further entry once the deleted engine keys have
@@ -38,30 +36,62 @@ pub fn expire_due(
     max_bytes: usize,
     batch: &mut Batch,
 ) -> Result<Swept> {
-    let times = times_between(StoreTime::default(), now);
+    let times = due_times(now);
     let entries = ExpiryEntry::merged(reader, now, last_database(reader)?, times);
-    remove(reader, now, entries, (limit, max_bytes), batch)
+    remove(reader, entries, (limit, max_bytes), batch)
 }
 
-/// Works like [`expire_due`], but reads no entries from before `since`. This saves time in an engine whose scans must pass deleted keys.
+/// Works like [`expire_due`], for the expiry entries with the engine keys `entries`. Leaves those that are not due.
 ///
 /// # Errors
 /// As [`expire_due`].
-pub fn expire_since(
+pub fn expire_entries<'a>(
     reader: &dyn Reader,
-    (since, now): (StoreTime, StoreTime),
-    limit: usize,
-    max_bytes: usize,
+    now: StoreTime,
+    entries: impl Iterator<Item = &'a Bytes>,
     batch: &mut Batch,
 ) -> Result<Swept> {
-    let last = Database::all().last().unwrap_or_default();
-    let entries = ExpiryEntry::merged(reader, now, last, times_between(since, now));
-    remove(reader, now, entries, (limit, max_bytes), batch)
+    let entries = entries.cloned().filter_map(ExpiryEntry::decode);
+    let due = entries.filter(|entry| now.has_passed(entry.at_ms));
+    remove(reader, due.map(Ok), (usize::MAX, usize::MAX), batch)
+}
+
+/// The expiry entries of one database with relative times, or those with absolute times. Their engine keys are sorted by time.
+#[derive(Debug, Clone, Copy)]
+pub struct ExpiryList {
+    database: Database,
+    is_absolute: bool,
+}
+
+impl ExpiryList {
+    /// Returns the lists of all databases.
+    pub fn all() -> impl Iterator<Item = Self> {
+        Database::all().flat_map(|database| {
+            [false, true].map(|is_absolute| Self {
+                database,
+                is_absolute,
+            })
+        })
+    }
+
+    /// Returns true if `engine_key` belongs to any of the lists.
+    pub fn is_entry(engine_key: &[u8]) -> bool {
+        matches!(Database::split(engine_key), Some((_, Column::Expiry, _)))
+    }
+
+    /// Returns the engine keys of the entries that have been due for `ages_ms` milliseconds.
+    pub fn range(self, now: StoreTime, ages_ms: Range<u64>) -> KeyRange {
+        let due = &due_times(now)[usize::from(self.is_absolute)];
+        let bound = |age| {
+            self.database
+                .expiry_key(due.end.saturating_sub(age).max(due.start), b"")
+        };
+        KeyRange::half_open(bound(ages_ms.end), bound(ages_ms.start))
+    }
 }
 
 fn remove(
     reader: &dyn Reader,
-    now: StoreTime,
     entries: impl Iterator<Item = Result<ExpiryEntry>>,
     (limit, max_bytes): (usize, usize),
     batch: &mut Batch,
@@ -81,7 +111,6 @@ fn remove(
             removals.delete(entry.engine_key());
         }
         swept.entries += 1;
-        swept.reached = Some(now.earlier_by(now.remaining_ms(entry.at_ms).unsigned_abs()));
         bytes += removals.ops()[before..].iter().map(op_bytes).sum::<usize>();
     }
     batch.extend(removals);
@@ -113,13 +142,9 @@ pub(crate) fn expired_keys(
     Ok(keys)
 }
 
-/// Returns the stored expiry times from `since` up to `now`: the relative ones, and the absolute ones.
-fn times_between(since: StoreTime, now: StoreTime) -> [Range<u64>; 2] {
-    let absolute = |time: StoreTime| ABSOLUTE | time.unix_ms();
-    [
-        since.steady_ms..now.steady_ms,
-        absolute(since)..absolute(now),
-    ]
+/// Returns the stored expiry times that have passed: the relative ones, and the absolute ones.
+fn due_times(now: StoreTime) -> [Range<u64>; 2] {
+    [0..now.steady_ms, ABSOLUTE..ABSOLUTE | now.unix_ms()]
 }
 
 /// Returns the last database that has an expiry entry. Most servers use only the first databases.
@@ -146,7 +171,7 @@ impl ExpiryEntry {
         database: Database,
         now: StoreTime,
     ) -> impl Iterator<Item = Result<Self>> {
-        times_between(StoreTime::default(), now)
+        due_times(now)
             .into_iter()
             .flat_map(move |times| Self::within(reader, database, times))
     }

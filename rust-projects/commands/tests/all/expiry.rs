@@ -1,14 +1,14 @@
 //! Tests of the search for expired keys.
 
 use commands::clock::StoreTime;
-use commands::keyspace;
-use storage::{Batch, Engine};
+use commands::keyspace::{self, ExpiryList};
+use storage::{Batch, Direction, Engine, Reader};
 use wire::Reply;
 
 use crate::support::store::Store;
 
 #[test]
-fn search_skips_earlier_expiry_times_and_continues_where_it_stopped() {
+fn entries_are_found_by_age_and_removed_only_if_due() {
     let mut store = Store::new();
     let start = store.now_ms;
     store.call("SET early 1 PX 10");
@@ -17,18 +17,20 @@ fn search_skips_earlier_expiry_times_and_continues_where_it_stopped() {
     store.call("SELECT 15");
     store.call("SET first 1 PX 20");
 
-    let (mut since, now) = (StoreTime::at(start + 15), StoreTime::at(start + 50));
-    for (ms, has_more) in [(20, true), (30, true), (40, false)] {
-        let mut batch = Batch::new();
-        let swept =
-            keyspace::expire_since(&store.data, (since, now), 1, usize::MAX, &mut batch).unwrap();
-        store.data.write(&batch).unwrap();
-        since = swept.reached.unwrap();
-        assert_eq!(
-            (swept.keys, since.steady_ms - start, swept.has_more),
-            (1, ms, has_more)
-        );
-    }
+    let entries = |ages_ms: std::ops::Range<u64>| {
+        let ranges =
+            ExpiryList::all().map(|list| list.range(StoreTime::at(start + 50), ages_ms.clone()));
+        let found = ranges.flat_map(|range| store.data.scan_keys(&range, Direction::Forward));
+        Vec::from_iter(found.map(Result::unwrap))
+    };
+    assert_eq!(
+        [0..30, 30..u64::MAX].map(|ages| entries(ages).len()),
+        [3, 1]
+    );
+    let (earlier, mut batch) = (StoreTime::at(start + 35), Batch::new());
+    let swept = keyspace::expire_entries(&store.data, earlier, entries(0..30).iter(), &mut batch);
+    assert_eq!(swept.unwrap().keys, 2);
+    store.data.write(&batch).unwrap();
     store.call("SELECT 0");
-    assert_eq!(store.call("EXISTS early absolute last"), Reply::Integer(1));
+    assert_eq!(store.call("EXISTS early last"), Reply::Integer(2));
 }

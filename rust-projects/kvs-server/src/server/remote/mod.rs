@@ -6,6 +6,7 @@
 //!                                                                            '--> reader: fetches keys, and remembers them for the locks
 //! ```
 
+mod expiry;
 mod handler;
 mod memory;
 mod queues;
@@ -20,26 +21,20 @@ use commands::clock::StoreTime;
 use commands::{Connections, ExecSize, ServerInfo, keyspace};
 use resp_server::prometheus::Counter;
 use resp_server::{Clients, REDIS_VERSION};
-use storage::{Batch, Engine, Limits};
-use storage_tikv::{Address, Changes, Options, TikvEngine, View};
+use storage::{Engine, Limits};
+use storage_tikv::{Address, Options, TikvEngine, View};
 use tokio::net::TcpSocket;
 
 use super::{Config, ServerError, TASKS_TIMEOUT};
+use expiry::Backpressure;
 use handler::RemoteHandler;
 use memory::LargeReads;
 use queues::Queues;
-use reader::{Prefetch, TransactionReader};
 
 /// Time after which a request to the cluster gives up. It covers an election, and the lifetime of a dead server's locks.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Maximum size of a reply, in bytes.
 const MAX_REPLY_BYTES: usize = 64 << 20;
-/// Pause between two searches for expired keys.
-const EXPIRE_PAUSE: Duration = Duration::from_secs(1);
-/// Each search for expired keys begins this many milliseconds before the previous one, because a slow transaction can commit a key after its expiry.
-const LATE_COMMIT_MS: u64 = 5000;
-/// Maximum number of expired keys that one transaction removes.
-const EXPIRE_KEYS: usize = 256;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
 const GC_AGE: Duration = Duration::from_secs(600);
 /// Size of the changes, locks and replies, in bytes, at which a transaction takes no further task.
@@ -55,6 +50,7 @@ struct Server {
     local: commands::LocalState,
     queues: Queues,
     large_reads: LargeReads,
+    backpressure: Backpressure,
     /// Held during slow commands that need no transaction, such as CLIENT LIST. They run on the threads that serve all connections, so only
     /// one runs at a time, and other connections are served after it.
     slow_command: tokio::sync::Mutex<()>,
@@ -92,7 +88,7 @@ pub(super) fn run(
         let server =
             Arc::new(Server::new(engine, config, addr.port()).map_err(ServerError::Start)?);
         if server.clock.is_none() {
-            server.start_expiry()?;
+            expiry::start(&server)?;
         }
         tracing::info!(version = env!("CARGO_PKG_VERSION"), %addr, store = %address, "listening");
         let handler = |client| RemoteHandler::new(client, &server);
@@ -146,6 +142,7 @@ impl Server {
             clock: test.map(|test| test.clock),
             large_reads: LargeReads::new(budget_bytes, Arc::clone(&clients)),
             clients,
+            backpressure: Backpressure::default(),
             limits: Limits {
                 value_bytes: value_bytes + keyspace::VALUE_OVERHEAD_BYTES,
                 batch_bytes: test.map_or(limits.batch_bytes, |test| test.batch_bytes),
@@ -177,64 +174,6 @@ impl Server {
                 steady_ms: timestamp.physical_ms(),
                 offset_ms: view.unix_offset_ms(),
             },
-        }
-    }
-
-    fn now(&self) -> commands::Result<StoreTime> {
-        Ok(self.time_of(&self.engine.view()?))
-    }
-
-    /// Starts the threads that remove expired keys. Each removed key leaves a deleted record that slows down scans. So the frequent search
-    /// reads only the recent expiry times, and a rare search finds the keys that it has missed.
-    fn start_expiry(self: &Arc<Self>) -> Result<(), ServerError> {
-        let (server, mut last_start) = (Arc::clone(self), None);
-        spawn_loop(EXPIRE_PAUSE, move || {
-            let now = server.now()?;
-            server.remove_expired_keys(last_start.unwrap_or(now).earlier_by(LATE_COMMIT_MS))?;
-            last_start = Some(now);
-            Ok(())
-        })?;
-        let server = Arc::clone(self);
-        spawn_loop(GC_AGE, move || {
-            server.remove_expired_keys(StoreTime::default())
-        })
-    }
-
-    /// Removes the keys that have expired at or after `since`. Pauses after a conflict, so that only one of several servers continues.
-    /// Then takes fewer keys, because a client may keep writing one of them.
-    fn remove_expired_keys(&self, mut since: StoreTime) -> commands::Result<()> {
-        let mut limit = EXPIRE_KEYS;
-        loop {
-            let mut tried = None;
-            let swept = self.engine.transact(|view, _| -> commands::Result<_> {
-                if tried.is_some() {
-                    return Ok(Default::default());
-                }
-                let (reader, mut batch) = (
-                    TransactionReader::new(view, std::iter::empty(), Prefetch::Many, &|_| true),
-                    Batch::new(),
-                );
-                let swept = keyspace::expire_since(
-                    &reader,
-                    (since, self.time_of(view)),
-                    limit,
-                    keyspace::EXPIRY_STEP_BYTES / 4,
-                    &mut batch,
-                )?;
-                tried = Some(swept.entries);
-                Ok((Some(swept), Changes::of(&batch, &reader)?))
-            })?;
-            let Some(swept) = swept else {
-                limit = tried.unwrap_or(limit).div_ceil(2);
-                std::thread::sleep(EXPIRE_PAUSE);
-                continue;
-            };
-            limit = EXPIRE_KEYS.min(2 * limit);
-            self.expired_keys.add(swept.keys as u64);
-            match swept.reached {
-                Some(reached) if swept.has_more => since = reached,
-                _ => return Ok(()),
-            }
         }
     }
 }

@@ -19,7 +19,7 @@ use wire::Reply;
 use super::memory::Place;
 use super::reader::{CHEAP_REQUESTS, Prefetch, TransactionReader};
 use super::threads::Thread;
-use super::{FULL_BYTES, GC_AGE, Server};
+use super::{FULL_BYTES, GC_AGE, Server, expiry};
 
 /// Number of keys at which a transaction takes no further task.
 const FULL_KEYS: usize = 1024;
@@ -171,6 +171,7 @@ pub(super) fn execute<'a>(
     };
     let admit_large = |deadline| server.large_reads.admit(place, deadline);
     let mut used_keys: Vec<Vec<Bytes>> = Vec::new();
+    let mut added_entries = 0;
     let result = server.engine.transact(|view, conflict| {
         if let Some(key) = conflict
             && give_up_at.is_some_and(|at| Instant::now() >= at)
@@ -196,9 +197,13 @@ pub(super) fn execute<'a>(
         let reader = TransactionReader::new(view, expected, prefetch, &admit_large);
         let (results, changes);
         (results, changes, used_keys) = attempt(server, view, &reader, tasks)?;
+        added_entries = expiry::added_entries(&changes);
         Ok((Ok(results), changes))
     });
     server.transactions.add(1);
+    if let Ok(Ok(_)) = result {
+        server.backpressure.wait(added_entries);
+    }
     result.unwrap_or_else(|error| {
         let is_unknown = matches!(error, commands::Error::Storage(Error::Undetermined { .. }));
         server.unknown_outcomes.add(is_unknown.into());
