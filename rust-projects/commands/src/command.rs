@@ -331,9 +331,7 @@ impl<'a> Command<'a> {
             return Ok(self.spec.since.needed_for(self.spec.name));
         }
         if context.is_full && self.adds_data() {
-            return Ok(Reply::error(
-                "OOM command not allowed when used memory > 'maxmemory'.",
-            ));
+            return Ok(Reply::error(crate::OUT_OF_MEMORY));
         }
         let before = batch.len();
         let outcome = (self.spec.run)(self.args, context, batch);

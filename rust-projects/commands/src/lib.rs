@@ -80,3 +80,6 @@ use wire::Reply;
 pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
     command.run(context, batch)
 }
+
+/// The error for a request that would add data above the memory limit.
+pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";

@@ -150,7 +150,21 @@ impl Interpreter {
                 None => return refuse("NOSCRIPT No matching script. Please use EVAL."),
             },
         };
-        let calls = Calls::new(context, script.is_read_only || name.ends_with(b"_RO"));
+        let flags = script.flags.unwrap_or_default();
+        let (is_read_only, is_full) = (
+            flags.no_writes || name.ends_with(b"_RO"),
+            context.is_full && !flags.allow_oom,
+        );
+        if is_full && !is_read_only && script.flags.is_some() {
+            return refuse(commands::OUT_OF_MEMORY);
+        }
+        let calls = Calls::new(
+            &Context {
+                is_full,
+                ..*context
+            },
+            is_read_only,
+        );
         self.runs.update(|runs| runs + 1);
         let seed = context.now.steady_ms.rotate_left(20) ^ self.runs.get();
         let (reply, changes) = self.in_sandbox(deadline, |sandbox| {

@@ -13,7 +13,15 @@ pub(crate) struct Script {
     pub(crate) code: Bytes,
     /// SHA-1 hash of the text in lower-case hexadecimal digits.
     pub(crate) sha: String,
-    pub(crate) is_read_only: bool,
+    /// `None` without such a first line.
+    pub(crate) flags: Option<Flags>,
+}
+
+/// The flags `no-writes` and `allow-oom`. The other flags of Redis have no effect.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Flags {
+    pub(crate) no_writes: bool,
+    pub(crate) allow_oom: bool,
 }
 
 impl Script {
@@ -24,42 +32,43 @@ impl Script {
                 text.len()
             ));
         }
-        let (mut code, mut is_read_only) = (text.clone(), false);
+        let (mut code, mut flags) = (text.clone(), None);
         if text.starts_with(b"#!") {
             let Some(end) = memchr::memchr(b'\n', &text) else {
                 return refuse("ERR Invalid script shebang");
             };
-            is_read_only = forbids_writes(&String::from_utf8_lossy(&code.split_to(end)))?;
+            flags = Some(parse_flags(&String::from_utf8_lossy(&code.split_to(end)))?);
         }
         Ok(Self {
             sha: sha1_hex(&text),
             text,
             code,
-            is_read_only,
+            flags,
         })
     }
 }
 
-/// Checks a first line that begins with `#!`. Returns true if it has the flag `no-writes`. The other flags of Redis have no effect.
-fn forbids_writes(line: &str) -> Result<bool> {
+/// Parses a first line that begins with `#!`.
+fn parse_flags(line: &str) -> Result<Flags> {
     let mut words = line.split_whitespace();
     if let Some(engine) = words.next().filter(|&word| word != "#!lua") {
         return refuse(format!("ERR Unexpected engine in script shebang: {engine}"));
     }
-    let mut forbids = false;
+    let mut found = Flags::default();
     for word in words {
         let Some(flags) = word.strip_prefix("flags=") else {
             return refuse(format!("ERR Unknown lua shebang option: {word}"));
         };
         for flag in flags.split_terminator(',') {
             match flag {
-                "no-writes" => forbids = true,
-                "allow-oom" | "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
+                "no-writes" => found.no_writes = true,
+                "allow-oom" => found.allow_oom = true,
+                "allow-stale" | "no-cluster" | "allow-cross-slot-keys" => {}
                 _ => return refuse(format!("ERR Unexpected flag in script shebang: {flag}")),
             }
         }
     }
-    Ok(forbids)
+    Ok(found)
 }
 
 pub(crate) fn sha1_hex(bytes: &[u8]) -> String {

@@ -361,4 +361,14 @@ fn script_that_has_written_may_exceed_the_memory_limit() {
     assert!(store.eval("redis.call('set', 'b', 2)").starts_with("-OOM"));
     store.eval("redis.call('set', 'b', redis.call('getdel', 'a'))");
     assert_eq!(store.send(&["GET", "b"]), "$1 1");
+    assert!(
+        store
+            .eval("#!lua\nredis.call('del', 'b')")
+            .starts_with("-OOM")
+    );
+    assert_eq!(store.eval("#!lua flags=no-writes\nreturn 1"), ":1");
+    assert_eq!(
+        store.eval("#!lua flags=allow-oom\nreturn redis.call('incr', 'b')"),
+        ":2"
+    );
 }
