@@ -135,6 +135,11 @@ impl Supervisor {
             cluster: self.shared.look().cluster.clone(),
             from: self.config.id,
         };
+        if !is_usable && self.peers().is_empty() {
+            tracing::warn!(
+                "no other node is known: waiting up to {REPAIR_TIMEOUT:?} for one to connect"
+            );
+        }
         let (began, mut is_deleted) = (Instant::now(), false);
         // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
         while is_deleted || began.elapsed() < REPAIR_TIMEOUT {
