@@ -4,15 +4,16 @@
 //! slows down scans. So a frequent sweep reads only the recent expiry times, and a rare sweep finds the keys that were missed or skipped.
 
 use std::ops::{Bound, Range};
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::keyspace::{self, ExpiryList};
 use rand::seq::SliceRandom;
-use storage::{Batch, Direction, Error, KeyRange, Reader};
+use storage::{Batch, Direction, Error, KeyRange, Op, Reader};
 use storage_tikv::{Changes, View};
+use tokio::sync::Semaphore;
 
 use super::reader::{Prefetch, TransactionReader};
 use super::{GC_AGE, Server, ServerError, spawn_loop};
@@ -21,22 +22,23 @@ use super::{GC_AGE, Server, ServerError, spawn_loop};
 const PAUSE: Duration = Duration::from_secs(1);
 /// Overlap of two frequent sweeps, in milliseconds. A slow transaction can commit a key after its expiry.
 const OVERLAP_MS: u64 = 5000;
-/// Range of expiry times, in milliseconds, that a sweep skips if even its scan times out.
+/// A range of at most this many milliseconds is not divided further. If its scan times out, it is skipped.
 const MIN_SCAN_MS: u64 = 2000;
 /// Maximum number of entries that one transaction removes.
 const STEP_ENTRIES: usize = 512;
 /// Size of the entries that a sweep reads before it removes them, in bytes.
 const PAGE_BYTES: usize = 256 << 10;
-/// Duration of a sweep from which it slows down writes.
+/// Duration of a frequent sweep from which it slows down writes.
 const LONG_SWEEP: Duration = Duration::from_secs(2);
-/// Maximum time for which a transaction waits for a sweep.
-const MAX_DELAY: Duration = Duration::from_secs(1);
+/// Maximum time for which a client waits for a sweep.
+const MAX_DELAY: Duration = Duration::from_secs(2);
 
 /// Starts the threads for the frequent and the rare sweep.
 pub(super) fn start(server: &Arc<Server>) -> Result<(), ServerError> {
     let (own, mut previous) = (Arc::clone(server), None);
     spawn_loop(PAUSE, move || {
-        let sweep = Sweep::new(&own)?;
+        let mut sweep = Sweep::new(&own)?;
+        sweep.slows_writes_from = Some(Instant::now() + LONG_SWEEP);
         let (now, since) = (sweep.now, *previous.get_or_insert(sweep.now));
         let steady_ms = now.steady_ms.saturating_sub(since.steady_ms);
         let unix_ms = now.unix_ms().saturating_sub(since.unix_ms());
@@ -54,7 +56,7 @@ struct Sweep<'a> {
     view: View,
     /// The time from which the ages of the entries are measured.
     now: StoreTime,
-    began: Instant,
+    slows_writes_from: Option<Instant>,
 }
 
 impl<'a> Sweep<'a> {
@@ -64,8 +66,13 @@ impl<'a> Sweep<'a> {
             server,
             now: server.time_of(&view),
             view,
-            began: Instant::now(),
+            slows_writes_from: None,
         })
+    }
+
+    fn slows_writes(&self) -> bool {
+        self.slows_writes_from
+            .is_some_and(|from| Instant::now() >= from)
     }
 
     /// Removes the keys that have expired in the last `max_age_ms` milliseconds.
@@ -77,7 +84,9 @@ impl<'a> Sweep<'a> {
     fn sweep(&mut self, list: ExpiryList, ages_ms: Range<u64>) -> commands::Result<()> {
         let mut rest = list.range(self.now, ages_ms.clone());
         let is_complete = self.remove_range(&mut rest);
-        self.server.backpressure.release();
+        if self.slows_writes() {
+            self.server.backpressure.release();
+        }
         if is_complete? {
             return Ok(());
         }
@@ -86,10 +95,14 @@ impl<'a> Sweep<'a> {
         if let Bound::Included(key) | Bound::Excluded(key) = &rest.start {
             self.view.get(key)?;
         }
-        divide(ages_ms)
-            .into_iter()
-            .flatten()
-            .try_for_each(|part| self.sweep(list, part))
+        let Some([older, younger]) = divide(ages_ms) else {
+            tracing::warn!(
+                "the search for expired keys has timed out among deleted records: check that old versions are collected (--store-gc)"
+            );
+            return Ok(());
+        };
+        self.sweep(list, older)?;
+        self.sweep(list, younger)
     }
 
     /// Removes the entries in `range`, and moves its start past them. Returns false if a scan has timed out.
@@ -128,7 +141,7 @@ impl<'a> Sweep<'a> {
         match self.try_remove(entries) {
             Ok(Some(keys)) => {
                 self.server.expired_keys.add(keys as u64);
-                if self.began.elapsed() >= LONG_SWEEP {
+                if self.slows_writes() {
                     self.server.backpressure.count_removed(keys);
                 }
                 Ok(())
@@ -174,52 +187,52 @@ fn divide(ages_ms: Range<u64>) -> Option<[Range<u64>; 2]> {
         .then_some([middle..ages_ms.end, ages_ms.start..middle])
 }
 
-/// Slows down the transactions that add keys with an expiry during a long sweep. Otherwise expired keys could pile up without a limit.
+/// Slows down the clients that add keys with an expiry during a long sweep. Otherwise expired keys could pile up without a limit.
 #[derive(Default)]
 pub(super) struct Backpressure {
-    /// Number of keys that the sweep must remove to stay ahead of the writes; `None` without a long sweep.
-    debt: Mutex<Option<usize>>,
-    changed: Condvar,
+    /// One permit for each entry that clients may add; `None` without a long sweep.
+    permits: Mutex<Option<Arc<Semaphore>>>,
 }
 
 impl Backpressure {
-    fn lock(&self) -> MutexGuard<'_, Option<usize>> {
-        self.debt.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, Option<Arc<Semaphore>>> {
+        self.permits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Allows two new entries for three removed keys, so that the sweep catches up.
     fn count_removed(&self, keys: usize) {
-        let mut debt = self.lock();
-        *debt = Some(debt.unwrap_or(0).saturating_sub(keys));
-        self.changed.notify_all();
+        let initial = || Arc::new(Semaphore::new(STEP_ENTRIES));
+        self.lock()
+            .get_or_insert_with(initial)
+            .add_permits((2 * keys).div_ceil(3));
     }
 
     fn release(&self) {
-        self.lock().take();
-        self.changed.notify_all();
+        if let Some(permits) = self.lock().take() {
+            permits.close();
+        }
     }
 
-    /// Counts the expiry entries that a transaction has added. Waits until the sweep has removed 1.5 times as many.
-    pub(super) fn wait(&self, entries: usize) {
-        if entries == 0 {
+    /// Waits for the permits for `entries`, but at most for [`MAX_DELAY`].
+    pub(super) async fn wait(&self, entries: usize) {
+        let Some(permits) = (entries > 0).then(|| self.lock().clone()).flatten() else {
             return;
+        };
+        let acquired = tokio::time::timeout(MAX_DELAY, permits.acquire_many(entries as u32));
+        if let Ok(Ok(used)) = acquired.await {
+            used.forget();
         }
-        let mut debt = self.lock();
-        *debt = debt.map(|debt| debt + entries + entries.div_ceil(2));
-        let is_behind = |debt: &mut Option<usize>| *debt > Some(STEP_ENTRIES);
-        drop(self.changed.wait_timeout_while(debt, MAX_DELAY, is_behind));
     }
 }
 
-/// Returns the number of expiry entries that `changes` add, less those that they delete.
-pub(super) fn added_entries(changes: &Changes) -> usize {
-    let entries = changes
-        .writes
-        .iter()
-        .filter(|(key, _)| ExpiryList::is_entry(key));
-    let added: isize = entries
-        .map(|(_, value)| if value.is_some() { 1 } else { -1 })
-        .sum();
-    added.max(0).cast_unsigned()
+/// Returns the number of expiry entries that `batch` adds, less those that it deletes.
+pub(super) fn added_entries(batch: &Batch) -> usize {
+    let added = batch.ops().iter().map(|op| match op {
+        Op::Put { key, .. } if ExpiryList::is_entry(key) => 1,
+        Op::Delete { key } if ExpiryList::is_entry(key) => -1,
+        _ => 0,
+    });
+    added.sum::<isize>().max(0).cast_unsigned()
 }
 
 #[cfg(test)]
@@ -242,15 +255,18 @@ mod tests {
         }
     }
 
-    #[test]
-    fn only_writes_during_a_long_sweep_add_debt() {
+    #[tokio::test]
+    async fn clients_wait_until_the_sweep_has_removed_more_than_they_add() {
         let backpressure = Backpressure::default();
-        backpressure.wait(10_000);
-        backpressure.count_removed(10_000);
-        backpressure.wait(100);
-        backpressure.count_removed(100);
-        assert_eq!(*backpressure.lock(), Some(50));
+        let context = &mut std::task::Context::from_waker(std::task::Waker::noop());
+        let mut waits =
+            [STEP_ENTRIES + 200, 1, 0].map(|entries| Box::pin(backpressure.wait(entries)));
+        let mut is_done = |client: usize| waits[client].as_mut().poll(context).is_ready();
+        backpressure.count_removed(150);
+        assert_eq!([0, 1, 2].map(&mut is_done), [false, false, true]);
+        backpressure.count_removed(150);
+        assert_eq!([0, 1].map(&mut is_done), [true, false]);
         backpressure.release();
-        assert_eq!(*backpressure.lock(), None);
+        assert!(is_done(1));
     }
 }

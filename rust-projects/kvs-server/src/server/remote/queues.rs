@@ -197,7 +197,10 @@ pub(super) async fn submit(
         results,
     };
     enqueue(server, id, job);
-    receiver.await.ok()
+    let results = receiver.await.ok()?;
+    let entries = results.iter().map(|done| done.added_entries).sum();
+    server.backpressure.wait(entries).await;
+    Some(results)
 }
 
 /// Removes the jobs of closed connections. Returns the tasks of the others, each with the time for which it has waited.

@@ -30,7 +30,7 @@ const BYTES_PER_REQUEST: usize = 16 << 10;
 const LARGE_READ_BYTES: usize = 4 << 20;
 /// Time after which a transaction takes no further task, if it has sent more than [`SHARED_REQUESTS`].
 const FULL_READ_TIME: Duration = Duration::from_millis(500);
-/// Number of requests that can fetch the keys of a full transaction. If these are slow, smaller transactions would make the cluster even slower.
+/// A transaction with the maximum number of keys needs this many requests. If these are slow, smaller transactions would make the cluster even slower.
 const SHARED_REQUESTS: usize = 4;
 
 /// How many of the expected keys a reader fetches together.
@@ -185,7 +185,7 @@ impl<'a> TransactionReader<'a> {
         lock(&self.state).requests.is_long()
     }
 
-    /// Returns true if a request has failed that was also for the keys of later commands.
+    /// Returns true if a request for expected keys has failed. These may belong to any task.
     pub(super) fn has_prefetch_failed(&self) -> bool {
         lock(&self.state).has_prefetch_failed
     }
@@ -222,12 +222,16 @@ impl<'a> TransactionReader<'a> {
         &self,
         mut items: impl Iterator<Item = Result<T>>,
     ) -> impl Iterator<Item = Result<T>> {
-        (0..).map_while(move |number| {
+        (0..).scan(false, move |has_failed, number| {
+            if *has_failed {
+                return None;
+            }
             // Any item can need a request, because a page ends with its region.
             let checked = match number % FETCH_KEYS {
                 0 => lock(&self.state).count_request(),
                 _ => lock(&self.state).requests.check(Instant::now()),
             };
+            *has_failed = checked.is_err();
             checked.err().map(Err).or_else(|| items.next())
         })
     }

@@ -107,6 +107,8 @@ pub(super) struct Done {
     pub(super) at: Option<(Timestamp, StoreTime)>,
     /// True if the task has changed nothing, because it is too large for one transaction.
     pub(super) is_too_large: bool,
+    /// See [`expiry::added_entries`].
+    pub(super) added_entries: usize,
 }
 
 impl Done {
@@ -115,6 +117,7 @@ impl Done {
             return Self {
                 reply: error.to_reply(),
                 at: None,
+                added_entries: 0,
                 is_too_large: false,
             };
         };
@@ -136,6 +139,7 @@ impl Done {
         Self {
             reply,
             at: None,
+            added_entries: 0,
             is_too_large: matches!(
                 cause,
                 Error::TooManyKeys { .. } | Error::BatchTooLarge { .. } | Error::TooSlow
@@ -171,7 +175,6 @@ pub(super) fn execute<'a>(
     };
     let admit_large = |deadline| server.large_reads.admit(place, deadline);
     let mut used_keys: Vec<Vec<Bytes>> = Vec::new();
-    let mut added_entries = 0;
     let result = server.engine.transact(|view, conflict| {
         if let Some(key) = conflict
             && give_up_at.is_some_and(|at| Instant::now() >= at)
@@ -197,13 +200,9 @@ pub(super) fn execute<'a>(
         let reader = TransactionReader::new(view, expected, prefetch, &admit_large);
         let (results, changes);
         (results, changes, used_keys) = attempt(server, view, &reader, tasks)?;
-        added_entries = expiry::added_entries(&changes);
         Ok((Ok(results), changes))
     });
     server.transactions.add(1);
-    if let Ok(Ok(_)) = result {
-        server.backpressure.wait(added_entries);
-    }
     result.unwrap_or_else(|error| {
         let is_unknown = matches!(error, commands::Error::Storage(Error::Undetermined { .. }));
         server.unknown_outcomes.add(is_unknown.into());
@@ -230,6 +229,7 @@ fn attempt(
         overlay: Overlay::new(reader),
         changes: Changes::default(),
         bytes: 0,
+        added_entries: 0,
         slow_time: Duration::ZERO,
     };
     let (mut results, mut used_keys) = (Vec::new(), Vec::new());
@@ -246,6 +246,7 @@ fn attempt(
             Ok(reply) => Done {
                 reply,
                 at: Some((view.timestamp(), transaction.now())),
+                added_entries: std::mem::take(&mut transaction.added_entries),
                 is_too_large: false,
             },
             // The other tasks would wait as long again, one after the other.
@@ -290,6 +291,8 @@ struct Transaction<'a, 'view> {
     bytes: usize,
     /// Time that the tasks that can be slow have taken so far.
     slow_time: Duration,
+    /// The value of [`Done::added_entries`] for the last task.
+    added_entries: usize,
 }
 
 impl Transaction<'_, '_> {
@@ -342,6 +345,7 @@ impl Transaction<'_, '_> {
         self.bytes +=
             batch.ops().iter().map(keyspace::op_bytes).sum::<usize>() + reply.memory_bytes();
         self.bytes += changes.locks.iter().map(Bytes::len).sum::<usize>();
+        self.added_entries = expiry::added_entries(&batch);
         self.overlay.apply(batch.ops());
         keys.extend(changes.writes.keys().chain(&changes.locks).cloned());
         self.changes.writes.extend(changes.writes);
