@@ -5,8 +5,10 @@ use std::ops::Bound;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use percolator::{Collect, MvccReader, Timestamp, deletions_per_batch, garbage};
 use storage::KeyRange;
+use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 use super::resolving::finish_below;
@@ -24,8 +26,10 @@ const EXPIRY_BYTES_PER_SECOND: f64 = (4 << 20) as f64;
 const RENEWAL: Duration = Duration::from_millis(500);
 /// Pause between two pages of keys, so that garbage collection hardly slows down the clients.
 const BREATH: Duration = Duration::from_millis(5);
-/// Maximum number of keys that are examined at once.
+/// Maximum number of keys in one request, and the usual number of keys that are examined at once.
 const PAGE: usize = 256;
+/// Maximum number of requests of one task that run at the same time.
+const MAX_REQUESTS: usize = 16;
 
 /// Extends the timestamp window before it is used up, so that requests for timestamps need not wait for the log. Never returns.
 pub(super) async fn renew_windows(store: Arc<Store>) {
@@ -99,19 +103,22 @@ async fn collect(
     rest: &mut Option<KeyRange>,
 ) -> Result<(), Failure> {
     finish_below(store, safe_point).await?;
+    let mut limit = PAGE;
     while let Some(range) = rest.clone() {
         let epoch = store.standing().epoch;
         let found = {
             let view = store.view(epoch).await?;
-            run_blocking(|| garbage(MvccReader::new(&*view), &range, safe_point, PAGE))?
+            run_blocking(|| garbage(MvccReader::new(&*view), &range, safe_point, limit))?
         };
-        if !found.keys.is_empty() {
-            let keys = found.keys;
+        in_pages(store, &found.keys, |store, keys| async move {
             let request = Collect { keys, safe_point };
             while store.change_unlimited(request.clone(), epoch).await? == request.max_versions() {
                 sleep(BREATH).await;
             }
-        }
+            Ok(())
+        })
+        .await?;
+        limit = next_limit(limit, found.keys.len());
         *rest = found.rest;
         sleep(BREATH).await;
     }
@@ -120,19 +127,25 @@ async fn collect(
 
 /// Removes the expired raw values in `range`. Afterwards, `range` contains the keys that are left after a failure, or else all keys.
 async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure> {
+    let mut limit = PAGE;
     loop {
         let epoch = store.standing().epoch;
         let now_ms = store.leader_now_ms().await?;
         let page = {
             let view = store.view(epoch).await?;
-            run_blocking(|| values::expired(&*view, range, now_ms, PAGE))?
+            run_blocking(|| values::expired(&*view, range, now_ms, limit))?
         };
-        for keys in page.keys.chunks(deletions_per_batch(&page.keys)) {
-            let keys = keys.to_vec();
-            store
-                .change_unlimited(values::Expire { keys, now_ms }, epoch)
-                .await?;
-        }
+        in_pages(store, &page.keys, |store, keys| async move {
+            for keys in keys.chunks(deletions_per_batch(&keys)) {
+                let keys = keys.to_vec();
+                store
+                    .change_unlimited(values::Expire { keys, now_ms }, epoch)
+                    .await?;
+            }
+            Ok(())
+        })
+        .await?;
+        limit = next_limit(limit, page.keys.len());
         let Some(last) = page.last else {
             *range = KeyRange::all();
             return Ok(());
@@ -143,11 +156,33 @@ async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure>
     }
 }
 
+/// Returns the number of keys to examine next, after `found` of `limit` keys had garbage. With much garbage, one request at a time would
+/// be slower than many clients.
+fn next_limit(limit: usize, found: usize) -> usize {
+    (4 * found).clamp(PAGE, (2 * limit).min(MAX_REQUESTS * PAGE))
+}
+
+/// Runs `remove` for all pages of `keys` at the same time.
+async fn in_pages<F: Future<Output = Result<(), Failure>> + Send + 'static>(
+    store: &Arc<Store>,
+    keys: &[Bytes],
+    remove: impl Fn(Arc<Store>, Vec<Bytes>) -> F,
+) -> Result<(), Failure> {
+    let pages = keys
+        .chunks(PAGE)
+        .map(|keys| remove(Arc::clone(store), keys.to_vec()));
+    let mut tasks = JoinSet::from_iter(pages);
+    while let Some(result) = tasks.join_next().await {
+        // The tasks are cancelled when the node stops.
+        result.unwrap_or(Err(Failure::Unknown))?;
+    }
+    Ok(())
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::atomic::Ordering::Relaxed;
 
-    use bytes::Bytes;
     use percolator::{
         Column, Commit, Intent, Lock, LockKind, Mode, Mutation, Write, WriteKind, lock_key,
         write_key,
@@ -493,5 +528,28 @@ mod tests {
         }
         let last = write_key(b"last", Timestamp(1));
         assert!(!world.node.engine.contains(&last).unwrap());
+    }
+
+    #[test]
+    fn only_much_garbage_speeds_up_the_removal() {
+        let limit_with = |percent| {
+            (0..20).fold(4 * PAGE, |limit, _| {
+                next_limit(limit, limit * percent / 100)
+            })
+        };
+        assert_eq!([10, 50].map(limit_with), [PAGE, MAX_REQUESTS * PAGE]);
+    }
+
+    #[tokio::test(flavor = "multi_thread")]
+    async fn gc_removes_many_pages_of_deleted_keys() {
+        let (delete, mut batch) = (
+            Write::new(WriteKind::Delete, Timestamp(1), None),
+            Batch::new(),
+        );
+        for key in (0..40 * PAGE).map(usize::to_be_bytes) {
+            batch.put(write_key(&key, Timestamp(2)), delete.encode());
+        }
+        let world = collect_all(&batch).await;
+        assert_eq!(count(&world, &Column::Write.range(&KeyRange::all())), 0);
     }
 }
