@@ -1,6 +1,6 @@
 //! Tests of transactions and raw keys with the unchanged published TiKV client.
 
-use tikv_client::{Key, KvPair, TransactionOptions};
+use tikv_client::{ColumnFamily, Key, KvPair, TransactionOptions};
 
 use crate::support::Cluster;
 
@@ -162,4 +162,17 @@ async fn raw_client_can_put_scan_swap_and_delete() {
         client.get("c".to_owned()).await.unwrap(),
         Some(b"of c".to_vec())
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn other_column_family_is_refused() {
+    let cluster = Cluster::start(1);
+    let client = cluster.raw().await.with_cf(ColumnFamily::Default);
+    let (other, key) = (client.with_cf(ColumnFamily::Write), || "k".to_owned());
+    client.put(key(), "kept").await.unwrap();
+    let error = other.put(key(), "other").await.unwrap_err();
+    assert!(error.to_string().contains("column family"), "{error}");
+    assert!(other.get(key()).await.is_err());
+    assert!(other.delete_range(key().."z".to_owned()).await.is_err());
+    assert_eq!(client.get(key()).await.unwrap().unwrap(), b"kept");
 }

@@ -32,11 +32,23 @@ static FORWARDED_SCANS: Semaphore = Semaphore::const_new(8);
 /// The checksum that TiKV calls `Crc64_Xor`.
 static CRC_64: crc::Crc<u64> = crc::Crc::<u64>::new(&crc::CRC_64_XZ);
 
+/// Refuses other column families, because their keys would overwrite those of the default one.
+fn check_family(name: &str) -> Result<()> {
+    match name {
+        "" | "default" => Ok(()),
+        _ => Err(Failure::Invalid(
+            "only the column family `default` exists: separate your keys with a prefix".into(),
+        )),
+    }
+}
+
 fn admit<'a>(
     store: &Store,
     context: Option<&pb::Context>,
+    family: &str,
     keys: impl IntoIterator<Item = &'a Bytes>,
 ) -> Result<Epoch> {
+    check_family(family)?;
     Ok(Admission::of_keys(store, Mode::Raw, context, keys)?.epoch())
 }
 
@@ -63,7 +75,7 @@ pub(super) async fn get(
     store: &Arc<Store>,
     request: pb::RawGetRequest,
 ) -> Result<pb::RawGetResponse> {
-    let epoch = admit(store, request.context.as_ref(), [&request.key])?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     let view = store.view(epoch).await?;
     let value = value_of(&*view, &request.key, store.now_ms())?;
     Ok(pb::RawGetResponse {
@@ -77,7 +89,7 @@ pub(super) async fn ttl(
     store: &Arc<Store>,
     request: pb::RawGetKeyTtlRequest,
 ) -> Result<pb::RawGetKeyTtlResponse> {
-    let epoch = admit(store, request.context.as_ref(), [&request.key])?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
     let value = value_of(&*view, &request.key, now_ms)?;
@@ -94,7 +106,7 @@ pub(super) async fn batch_get(
     store: &Arc<Store>,
     request: pb::RawBatchGetRequest,
 ) -> Result<pb::RawBatchGetResponse> {
-    let epoch = admit(store, request.context.as_ref(), &request.keys)?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, &request.keys)?;
     let view = store.view(epoch).await?;
     let now_ms = store.now_ms();
     let (pairs, _) = look_in_turn(store, &store.long_reads, &*view, |view| {
@@ -117,7 +129,7 @@ pub(super) async fn put(
     store: &Arc<Store>,
     request: pb::RawPutRequest,
 ) -> Result<pb::RawPutResponse> {
-    let epoch = admit(store, request.context.as_ref(), [&request.key])?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     let change = (request.key, Some(request.value), request.ttl);
     write(store, epoch, [change]).await?;
     Ok(pb::RawPutResponse::default())
@@ -128,7 +140,7 @@ pub(super) async fn batch_put(
     request: pb::RawBatchPutRequest,
 ) -> Result<pb::RawBatchPutResponse> {
     let named = request.pairs.iter().map(|pair| &pair.key);
-    let epoch = admit(store, request.context.as_ref(), named)?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, named)?;
     // The request has one time to live for all pairs, or one for each.
     let (ttls, pairs) = (request.ttls, request.pairs);
     if ttls.len() != pairs.len() && ttls.iter().any(|&ttl| ttl != ttls[0]) {
@@ -146,7 +158,7 @@ pub(super) async fn delete(
     store: &Arc<Store>,
     request: pb::RawDeleteRequest,
 ) -> Result<pb::RawDeleteResponse> {
-    let epoch = admit(store, request.context.as_ref(), [&request.key])?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     write(store, epoch, [(request.key, None, 0)]).await?;
     Ok(pb::RawDeleteResponse::default())
 }
@@ -155,7 +167,7 @@ pub(super) async fn batch_delete(
     store: &Arc<Store>,
     request: pb::RawBatchDeleteRequest,
 ) -> Result<pb::RawBatchDeleteResponse> {
-    let epoch = admit(store, request.context.as_ref(), &request.keys)?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, &request.keys)?;
     let changes = request.keys.into_iter().map(|key| (key, None, 0));
     write(store, epoch, changes).await?;
     Ok(pb::RawBatchDeleteResponse::default())
@@ -165,6 +177,7 @@ pub(super) async fn delete_range(
     store: &Arc<Store>,
     request: pb::RawDeleteRangeRequest,
 ) -> Result<pb::RawDeleteRangeResponse> {
+    check_family(&request.cf)?;
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
     let range = admission.whole_range(request.start_key, request.end_key)?;
     let mut changes = Batch::new();
@@ -179,7 +192,7 @@ pub(super) async fn compare_and_swap(
     store: &Arc<Store>,
     request: pb::RawCasRequest,
 ) -> Result<pb::RawCasResponse> {
-    let epoch = admit(store, request.context.as_ref(), [&request.key])?;
+    let epoch = admit(store, request.context.as_ref(), &request.cf, [&request.key])?;
     check_value(&request.value)?;
     let now_ms = store.leader_now_ms().await?;
     let swap = Swap {
@@ -289,6 +302,7 @@ pub(super) async fn scan(
 async fn scan_here(store: &Arc<Store>, request: pb::RawScanRequest) -> Result<pb::RawScanResponse> {
     let direction = direction(request.reverse);
     let range = ascending(request.start_key, request.end_key, request.reverse);
+    check_family(&request.cf)?;
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
     let range = admission.scan(range, direction)?;
     let view = store.view(admission.epoch()).await?;
@@ -310,6 +324,7 @@ pub(super) async fn batch_scan(
     request: pb::RawBatchScanRequest,
 ) -> Result<pb::RawBatchScanResponse> {
     let direction = direction(request.reverse);
+    check_family(&request.cf)?;
     let admission = Admission::new(store, Mode::Raw, request.context.as_ref())?;
     check_count(request.ranges.len())?;
     let ranges = request.ranges.into_iter().map(|range| {

@@ -78,6 +78,11 @@ pub(super) async fn batch_get(
 }
 
 pub(super) async fn scan(store: &Arc<Store>, request: pb::ScanRequest) -> Result<pb::ScanResponse> {
+    if request.sample_step > 1 {
+        return Err(Failure::Invalid(
+            "`sample_step` is not supported: scan all keys".into(),
+        ));
+    }
     let context = request.context.as_ref();
     let direction = direction(request.reverse);
     let range = ascending(request.start_key, request.end_key, request.reverse);
