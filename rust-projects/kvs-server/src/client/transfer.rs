@@ -6,7 +6,7 @@
 use std::fmt::Display;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, BufWriter, IsTerminal, Read, Write};
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use bytes::Bytes;
@@ -74,6 +74,13 @@ fn check(path: &Path, input: &mut dyn BufRead) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+/// Returns true if `file` is empty, or if its first line is a pair.
+fn is_export(path: &Path, file: File) -> bool {
+    let (mut lines, mut input) = (Lines::new(path), BufReader::new(file));
+    let first = lines.next(&mut input);
+    first.is_ok_and(|line| line.is_none_or(|line| Pair::from_json(line).is_ok()))
 }
 
 /// The non-blank lines of a file, with their numbers.
@@ -243,9 +250,7 @@ pub(super) fn export(
             path.display()
         )));
     }
-    let mut start = [0; 2];
-    let read = File::open(path).and_then(|old| old.read_exact_at(&mut start, 0));
-    if read.is_ok() && start != *b"{\"" {
+    if File::open(path).is_ok_and(|old| !is_export(path, old)) {
         return Err(Failure::Other(format!(
             "{} exists and is not an export: pass another file, or remove it",
             path.display()

@@ -151,7 +151,12 @@ fn failed_export_does_not_overwrite_the_existing_file() {
 fn export_replaces_only_an_earlier_export() {
     let (server, dir) = Server::in_memory(&[]);
     let file = dir.path().join("file");
-    for (content, is_replaced) in [("a segment", false), (r#"{"key":"a"}"#, true), ("", true)] {
+    for (content, is_replaced) in [
+        ("a segment", false),
+        (r#"{"port":80}"#, false),
+        (r#"{"key":"a","value":""}"#, true),
+        ("", true),
+    ] {
         fs::write(&file, content).unwrap();
         let export = client(&server, &["export", file.to_str().unwrap()]);
         assert_eq!(export.status.success(), is_replaced, "{content}");
