@@ -52,6 +52,10 @@ pub(crate) fn save(
     Ok((backup, lock))
 }
 
+pub(crate) fn is_listening(addr: &str) -> bool {
+    Client::connect(addr, REPLY_TIMEOUT).is_ok()
+}
+
 /// Sends BGSAVE, and waits until the server has finished.
 fn bgsave(addr: &str, password: Option<&Secret>) -> Result<(), String> {
     let mut client = Client::connect(addr, REPLY_TIMEOUT).map_err(|error| error.to_string())?;

@@ -56,6 +56,19 @@ fn backup(
     addr: Option<&str>,
     password_file: Option<&Path>,
 ) -> Result<report::Copied, Failure> {
+    // An old copy of the directory must not pass for the data of the running server.
+    if let Some(addr) = addr
+        && RealFs.lock_dir_to_read(dir).is_ok()
+        && online::is_listening(addr)
+    {
+        return Err(Failure::Server {
+            addr: addr.to_owned(),
+            why: format!(
+                "{} is not its data directory; check the path, or leave out --addr",
+                dir.display()
+            ),
+        });
+    }
     match backup::copy(dir, to) {
         Err(Failure::Storage(storage::Error::Locked { .. })) => {
             let addr = addr.ok_or_else(|| Failure::NeedsAddr(dir.to_owned()))?;

@@ -628,3 +628,13 @@ fn wrong_kind_of_path_is_answered_with_the_right_command() {
         assert!(message.contains(advice), "{message}");
     }
 }
+
+#[test]
+fn backup_refuses_a_directory_that_the_running_server_does_not_use() {
+    let data = data();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let output = run(&["backup", &data.dir, &data.path("copy"), "--addr", &addr]);
+    assert!(stderr(&output).contains("not its data directory"));
+    assert!(!data.root.join("copy").exists());
+}
