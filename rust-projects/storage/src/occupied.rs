@@ -9,7 +9,7 @@ use std::ops::Range;
 
 use crate::{Direction, Result, successor};
 
-/// Maximum memory for the spans, in bytes. Above it, all gaps are forgotten.
+/// Maximum memory for the spans, in bytes. Above it, the narrowest gaps are forgotten.
 const MAX_BYTES: usize = 4 << 20;
 /// Approximate memory for a span in addition to its bounds, in bytes.
 const SPAN_BYTES: usize = 100;
@@ -19,7 +19,6 @@ pub(crate) type Span = Range<Vec<u8>>;
 
 /// Disjoint spans that together contain all keys of an engine.
 pub(crate) struct Occupied {
-    all: Span,
     /// The end of each span, by its start.
     spans: BTreeMap<Vec<u8>, Vec<u8>>,
     bytes: usize,
@@ -29,7 +28,6 @@ impl Occupied {
     /// Creates the spans for an engine whose keys are all in `all`.
     pub(crate) fn new(all: Span) -> Self {
         let mut occupied = Self {
-            all: all.clone(),
             spans: BTreeMap::new(),
             bytes: 0,
         };
@@ -107,10 +105,32 @@ impl Occupied {
     }
 
     fn limit_memory(&mut self) {
-        if self.bytes > MAX_BYTES {
-            *self = Self::new(self.all.clone());
+        while self.bytes > MAX_BYTES && self.spans.len() > 1 {
+            self.close_narrow_gaps();
         }
     }
+
+    /// Closes at least half of the gaps between spans: those whose bounds have the longest common prefix.
+    fn close_narrow_gaps(&mut self) {
+        let gaps = self.spans.values().zip(self.spans.keys().skip(1));
+        let mut lengths: Vec<_> = gaps.map(|(low, high)| common_bytes(low, high)).collect();
+        lengths.sort_unstable();
+        let median = lengths[lengths.len() / 2];
+        let mut merged: Vec<Span> = Vec::new();
+        for (start, end) in std::mem::take(&mut self.spans) {
+            match merged.last_mut() {
+                Some(last) if common_bytes(&last.end, &start) >= median => last.end = end,
+                _ => merged.push(start..end),
+            }
+        }
+        self.bytes = 0;
+        merged.into_iter().for_each(|span| self.insert(span));
+    }
+}
+
+/// Returns the length of the common prefix.
+fn common_bytes(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(a, b)| a == b).count()
 }
 
 fn memory_bytes(span: &Span) -> usize {
@@ -175,5 +195,17 @@ mod tests {
         }
         let (rest, _) = trim(&mut occupied, &tree, Direction::Forward);
         assert!(rest.start == vec![0; 60_000]);
+    }
+
+    #[test]
+    fn many_new_keys_do_not_make_scans_read_other_tombstones_again() {
+        let mut occupied = Occupied::new(all());
+        let tree: Tree = (0..100).map(|key| (vec![1, key], false)).collect();
+        assert_eq!(trim(&mut occupied, &tree, Direction::Forward).1, 100);
+        occupied.put(vec![0]);
+        for key in 0..MAX_BYTES / SPAN_BYTES {
+            occupied.put(format!("key {key}").into());
+        }
+        assert_eq!(trim(&mut occupied, &tree, Direction::Forward).1, 0);
     }
 }
