@@ -413,7 +413,7 @@ impl Session {
         start: &Bytes,
         safe_point: Timestamp,
     ) -> Result<Bytes> {
-        let send = |route: Route| async move {
+        let send = |route: Route, limit: usize| async move {
             let (context, start_key, end_key) = (
                 route.context(self.version),
                 start.clone(),
@@ -424,11 +424,18 @@ impl Session {
                 max_version: safe_point.0,
                 start_key,
                 end_key,
-                limit: MAX_KEYS as u32,
+                limit: limit as u32,
             };
             route.store().kv_scan_lock(request).await
         };
-        let (reply, route) = self.cluster.call(start, self.until, send).await?;
+        let mut limit = MAX_KEYS;
+        let (reply, route) = loop {
+            let send = move |route| send(route, limit);
+            match self.cluster.try_call(start, self.until, send).await? {
+                Some(answer) => break answer,
+                None => limit = self.fewer(limit)?,
+            }
+        };
         match (reply.error, reply.locks.last()) {
             (Some(error), _) => Err(refused(&error)),
             (None, None) => Ok(route.end),

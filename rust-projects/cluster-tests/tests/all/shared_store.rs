@@ -436,6 +436,21 @@ fn garbage_collection_keeps_what_a_view_needs() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn garbage_collection_passes_many_locks_with_long_keys() {
+    let cluster = Cluster::start(1);
+    let engine = cluster.engine("shop");
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let keys: Vec<_> = (0..300)
+        .map(|number| format!("keyproof/shop\0r{number:08170}"))
+        .collect();
+    for part in keys.chunks(50) {
+        let part: Vec<_> = part.iter().map(String::as_str).collect();
+        lost.prewrite(&keys[0], &part, 0, false).await;
+    }
+    engine.collect_garbage(std::time::Duration::ZERO).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn scan_that_times_out_fails_no_other_command() {
     let cluster = Cluster::start(1);
     cluster.engine("shop");
