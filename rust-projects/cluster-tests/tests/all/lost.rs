@@ -205,6 +205,35 @@ async fn late_lock_request_does_not_hide_a_newer_commit() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn assertion_of_a_lock_applies_to_its_key_only() {
+    let cluster = Cluster::start(1);
+    let client = cluster.transactions().await;
+    put(&client, "old").await.unwrap();
+    let mut locker = Lost::begin(&cluster, &client).await;
+    for (asserted, errors, not_founds) in [(0, 1, vec![]), (1, 0, vec![false, true, true])] {
+        let mut mutations = Lost::mutations(&["old", "p", "q"], Op::PessimisticLock);
+        mutations[asserted].set_assertion(kvrpcpb::Assertion::NotExist);
+        let request = kvrpcpb::PessimisticLockRequest {
+            context: Some(locker.context.clone()),
+            mutations,
+            primary_lock: whole("p"),
+            start_version: locker.start_version,
+            for_update_ts: locker.start_version,
+            lock_ttl: 60_000,
+            check_existence: true,
+            ..kvrpcpb::PessimisticLockRequest::default()
+        };
+        let reply = locker
+            .store
+            .kv_pessimistic_lock(request)
+            .await
+            .unwrap()
+            .into_inner();
+        assert_eq!((reply.errors.len(), reply.not_founds), (errors, not_founds));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn commit_stays_above_the_read_of_an_expired_lock() {
     let cluster = Cluster::start(1);
     let client = cluster.transactions().await;

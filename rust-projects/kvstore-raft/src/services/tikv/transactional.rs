@@ -303,16 +303,35 @@ pub(super) async fn rollback(
     Ok(pb::BatchRollbackResponse::default())
 }
 
+/// Splits `mutations` into a request for the keys that must be new and one for the others, each with the positions of its keys. The request
+/// with the primary key comes first. If the second fails, the client releases the locks of the first, as it does for keys in two regions.
+fn by_assertion(template: &Acquire, mutations: &[pb::Mutation]) -> Vec<(Vec<usize>, Acquire)> {
+    let group = |must_be_new| {
+        let (positions, keys): (Vec<_>, _) = (mutations.iter().enumerate())
+            .filter(|(_, one)| (one.assertion == pb::Assertion::NotExist as i32) == must_be_new)
+            .map(|(position, one)| (position, one.key.clone()))
+            .unzip();
+        let request = Acquire {
+            keys,
+            must_be_new,
+            ..template.clone()
+        };
+        (!positions.is_empty()).then_some((positions, request))
+    };
+    let mut groups: Vec<_> = [true, false].into_iter().filter_map(group).collect();
+    groups.sort_by_key(|(_, request)| !request.keys.contains(&request.primary));
+    groups
+}
+
 pub(super) async fn lock(
     store: &Arc<Store>,
     request: pb::PessimisticLockRequest,
 ) -> Result<pb::PessimisticLockResponse> {
     let (context, mutations) = (request.context.as_ref(), request.mutations);
     let epoch = admit_locks(store, context, &mutations, &request.primary_lock)?.epoch();
-    let is_new = |mutation: &pb::Mutation| mutation.assertion == pb::Assertion::NotExist as i32;
     let acquire = Acquire {
-        must_be_new: mutations.iter().any(is_new),
-        keys: mutations.into_iter().map(|mutation| mutation.key).collect(),
+        must_be_new: false,
+        keys: Vec::new(),
         only_if_exists: request.lock_only_if_exists,
         primary: request.primary_lock,
         start_ts: Timestamp(request.start_version),
@@ -327,7 +346,17 @@ pub(super) async fn lock(
     // tikv-client takes a new `for_update_ts` for each call, and reads nothing else at it. The Go client lets the application choose this
     // timestamp, so it must learn about newer commits. Only the Go client sets `min_commit_ts`.
     let takes_newest = request.return_values && request.min_commit_ts == 0;
-    match store.acquire(acquire, takes_newest, epoch, deadline).await {
+    let lock_all = async {
+        let mut values = vec![None; mutations.len()];
+        for (positions, group) in by_assertion(&acquire, &mutations) {
+            let found = store.acquire(group, takes_newest, epoch, deadline).await?;
+            for (position, value) in positions.into_iter().zip(found) {
+                values[position] = value;
+            }
+        }
+        Ok(values)
+    };
+    match lock_all.await {
         Ok(values) if request.return_values || request.check_existence => {
             response.not_founds = values.iter().map(Option::is_none).collect();
             if request.return_values {
