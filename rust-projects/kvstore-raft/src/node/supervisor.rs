@@ -31,6 +31,8 @@ use crate::data_dir::open::{compacted_index, open};
 
 /// Time for which a node repeats its request for a snapshot. The peers may still be starting.
 const REPAIR_TIMEOUT: Duration = Duration::from_secs(10);
+/// Minimum number of requests to each peer before a node exits for lack of a state. Requests that time out can use up [`REPAIR_TIMEOUT`].
+const MIN_REPAIR_ROUNDS: u32 = 4;
 /// Time within which the other nodes must commit an entry before this node deletes its state.
 const MAJORITY_TIMEOUT: Duration = Duration::from_secs(5);
 /// Pause between two requests for a snapshot, and between two checks of the engine for damage.
@@ -141,8 +143,10 @@ impl Supervisor {
             );
         }
         let (began, mut is_deleted) = (Instant::now(), false);
+        let mut rounds_left = if is_usable { 0 } else { MIN_REPAIR_ROUNDS };
         // Check the time only between rounds, so that slow peers cannot keep this node from asking the others.
-        while is_deleted || began.elapsed() < REPAIR_TIMEOUT {
+        while is_deleted || rounds_left > 0 || began.elapsed() < REPAIR_TIMEOUT {
+            rounds_left = rounds_left.saturating_sub(1);
             let peers = self.peers();
             if peers.is_empty() {
                 if is_usable || self.incoming.is_stop_requested() {

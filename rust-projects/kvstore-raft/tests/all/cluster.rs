@@ -209,12 +209,16 @@ fn state_that_cannot_be_opened_is_repaired_without_a_majority() {
 }
 
 #[test]
-fn repair_asks_all_nodes_although_the_first_ones_hang() {
-    let (place, _nodes) = cluster_with_damaged_value(true);
-    let hanging = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (hanging, working) = (hanging.local_addr().unwrap(), place.peer_addr(3));
+fn repair_asks_all_nodes_repeatedly_although_the_first_ones_hang() {
+    let (place, mut nodes) = cluster_with_damaged_value(true);
+    place.ask(3, &["GET", "photo"]);
+    nodes[2].terminate().unwrap();
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let (hanging, working) = (listener.local_addr().unwrap(), place.peer_addr(3));
     let peers = format!("--peer=1={hanging},3={hanging},4={working}");
     let _node = place.start_with(2, &[peers]);
+    place.logs(2, "did not get a copy of the state peer=4");
+    nodes[2].restart().unwrap();
     place.logs(2, "repaired the state");
 }
 
