@@ -184,3 +184,42 @@ fn refused_copy_creates_no_directory() {
         assert!(!dir.path().join("new").exists());
     }
 }
+
+#[test]
+fn refused_copy_does_not_upgrade_the_target() {
+    let dir = tempfile::tempdir().unwrap();
+    let [source, target] = ["source", "target"].map(|name| {
+        let path = dir.path().join(name);
+        LogEngine::open(&path, Options::small()).unwrap();
+        path.display().to_string()
+    });
+    let format = || std::fs::read_to_string(format!("{target}/KEYPROOF")).unwrap();
+    assert_eq!(format(), "keyproof kvs 1\n");
+    assert!(stderr(&copy(&source, &target).output().unwrap()).contains("has no keys"));
+    assert_eq!(format(), "keyproof kvs 1\n");
+}
+
+#[test]
+fn copy_reads_large_values_one_at_a_time() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = |name: &str| dir.path().join(name).display().to_string();
+    let (runtime, [addr, _]) = start_node(&path("node"));
+    for key in ["a", "b", "c"] {
+        ask(addr.port(), &["SETRANGE", key, "600000", "x"]);
+    }
+    let mut monitor = test_support::connect(addr.port());
+    test_support::call(&mut monitor, &["MONITOR"]);
+    let output = copy(&format!("redis://{addr}"), &path("target")).output();
+    assert_eq!(report(&output.unwrap())["keys"], 3);
+    // The copy first reads one pair to check that the source has keys, and then begins again.
+    let lines = std::iter::repeat_with(|| format!("{:?}", monitor.receive().unwrap()));
+    let reads: Vec<_> = lines
+        .filter(|line| line.contains("PEXPIRETIME"))
+        .take(2)
+        .collect();
+    assert!(
+        reads.iter().all(|line| line.contains(r#"\"a\""#)),
+        "{reads:?}"
+    );
+    runtime.shutdown_background();
+}

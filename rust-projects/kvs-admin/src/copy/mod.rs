@@ -219,6 +219,7 @@ pub(crate) fn copy(options: &Options) -> Result<Report, Failure> {
         )));
     }
     let mut target = target.map_or_else(open_target, Ok)?;
+    target.upgrade(to)?;
     let after = progress.and_then(|Progress { last, .. }| Some((Database::new(last.0)?, last.1)));
     transfer(&mut source, &mut target, after, |last| Progress {
         from: from.clone(),

@@ -1,5 +1,6 @@
 //! The source or target of a copy.
 
+use std::collections::VecDeque;
 use std::fmt;
 use std::net::TcpStream;
 use std::ops::Bound;
@@ -17,8 +18,8 @@ use storage::{Batch, Direction, Engine, EngineKind, Identity, KeyRange, Limits, 
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
 use wire::{Client, Reply};
 
-use super::Position;
 use super::sled::SledDirectory;
+use super::{BATCH_BYTES, Position};
 use crate::failure::Failure;
 use crate::run;
 
@@ -28,6 +29,7 @@ const KEEP_S: u32 = 3600;
 /// Time after which a running copy asks the cluster again to keep them.
 const KEEP_INTERVAL: Duration = Duration::from_secs(60);
 
+type KeyGroups = VecDeque<Vec<Bytes>>;
 type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, Failure>> + 'a>;
 
 /// The value of `--from` or `--to`.
@@ -139,8 +141,6 @@ impl Opened {
                 run::refuse_node_state(dir)?;
                 RealFs.create_own_dir(dir)?;
                 let engine = LogEngine::open(dir, kvs::Options::default())?;
-                Identity::upgrade(&RealFs, dir)?;
-                engine.list_segments()?;
                 let local = LocalState::load(&engine)?;
                 Self::Directory(engine, local)
             }
@@ -150,6 +150,16 @@ impl Opened {
                 Self::Cluster(engine, local, None)
             }
         })
+    }
+
+    /// Upgrades a target directory to the current format, which older versions cannot open.
+    pub(super) fn upgrade(&self, place: &Place) -> Result<(), Failure> {
+        if let (Self::Directory(engine, _), Place::Store(Location::Directory(dir))) = (self, place)
+        {
+            Identity::upgrade(&RealFs, dir)?;
+            engine.list_segments()?;
+        }
+        Ok(())
     }
 
     /// Makes a cluster show its content at `at`, or its current content, from now on. Returns the timestamp; `None` for other places.
@@ -406,13 +416,13 @@ impl Server {
         }
     }
 
-    /// Returns the next cursor, and the pairs of one page of SCAN that come after `after`.
+    /// Returns the next cursor, and the keys of one page of SCAN that come after `after`.
     fn page(
         &mut self,
         database: Database,
         cursor: Bytes,
         after: Option<&Position>,
-    ) -> Result<(Bytes, Vec<Pair>), Failure> {
+    ) -> Result<(Bytes, KeyGroups), Failure> {
         let scan = [
             vec!["SELECT".into(), database.to_string().into()],
             vec!["SCAN".into(), cursor, "COUNT".into(), "100".into()],
@@ -431,12 +441,36 @@ impl Server {
                 None
             }
         });
-        let keys: Vec<_> = keys
-            .filter(|key| after.is_none_or(|after| (database, &key[..]) > (after.0, &after.1[..])))
-            .collect();
+        let keys = keys
+            .filter(|key| after.is_none_or(|after| (database, &key[..]) > (after.0, &after.1[..])));
+        Ok((next.clone(), self.group(keys.collect())?))
+    }
+
+    /// Divides `keys` into groups whose values take about [`BATCH_BYTES`].
+    fn group(&mut self, keys: Vec<&Bytes>) -> Result<KeyGroups, Failure> {
+        let lengths = keys.iter().map(|&key| vec!["STRLEN".into(), key.clone()]);
+        let lengths = self.pipeline(&lengths.collect::<Vec<_>>())?;
+        let (mut groups, mut bytes) = (KeyGroups::new(), 0);
+        for (key, length) in keys.into_iter().zip(lengths) {
+            match groups.back_mut() {
+                Some(group) if bytes < BATCH_BYTES => group.push(key.clone()),
+                _ => {
+                    groups.push_back(vec![key.clone()]);
+                    bytes = 0;
+                }
+            }
+            if let Reply::Integer(length) = length {
+                bytes = bytes.saturating_add(length as usize);
+            }
+        }
+        Ok(groups)
+    }
+
+    /// Returns the pairs of the `keys` that exist. `database` must be selected.
+    fn read(&mut self, database: Database, keys: &[Bytes]) -> Result<Vec<Pair>, Failure> {
         let reads = keys
             .iter()
-            .flat_map(|&key| ["GET", "PEXPIRETIME"].map(|name| vec![name.into(), key.clone()]));
+            .flat_map(|key| ["GET", "PEXPIRETIME"].map(|name| vec![name.into(), key.clone()]));
         let replies = self.pipeline(&reads.collect::<Vec<_>>())?;
         let pair = |(key, replies): (&Bytes, &[Reply])| match replies {
             // -2 means that the key has expired after GET.
@@ -448,33 +482,36 @@ impl Server {
             }),
             _ => None,
         };
-        Ok((
-            next.clone(),
-            keys.into_iter()
-                .zip(replies.chunks(2))
-                .filter_map(pair)
-                .collect(),
-        ))
+        Ok(keys
+            .iter()
+            .zip(replies.chunks(2))
+            .filter_map(pair)
+            .collect())
     }
 
     fn pairs(&mut self, mut after: Option<Position>) -> Pairs<'_> {
-        let (mut database, mut cursor) = (
-            Some(after.as_ref().map(|after| after.0).unwrap_or_default()),
-            Bytes::from("0"),
-        );
+        let mut database = Some(after.as_ref().map(|after| after.0).unwrap_or_default());
+        let (mut cursor, mut keys) = (Bytes::from("0"), KeyGroups::new());
         let pages = std::iter::from_fn(move || {
             let current = database.take()?;
-            let pairs;
-            (cursor, pairs) = match self.page(current, cursor.clone(), after.as_ref()) {
-                Ok(page) => page,
+            let mut read = || {
+                if keys.is_empty() {
+                    (cursor, keys) = self.page(current, cursor.clone(), after.as_ref())?;
+                    // SCAN begins again if the key of its cursor was deleted, so skip the keys that were already returned.
+                    after = keys
+                        .iter()
+                        .flatten()
+                        .next_back()
+                        .map(|key| (current, key.to_vec()))
+                        .or(after.take());
+                }
+                self.read(current, &keys.pop_front().unwrap_or_default())
+            };
+            let pairs = match read() {
+                Ok(pairs) => pairs,
                 Err(failure) => return Some(vec![Err(failure)]),
             };
-            database = Database::new(current.number() + u8::from(cursor == "0"));
-            // SCAN begins again if the key of its cursor was deleted, so skip the keys that were already returned.
-            after = pairs
-                .last()
-                .map(|pair| (current, pair.key.clone()))
-                .or(after.take());
+            database = Database::new(current.number() + u8::from(cursor == "0" && keys.is_empty()));
             Some(pairs.into_iter().map(Ok).collect())
         });
         Box::new(pages.flatten())
