@@ -190,7 +190,7 @@ impl SafePoints {
         Some(points)
     }
 
-    /// Returns the lowest timestamp that a live service holds, or the safe point if no service holds one.
+    /// Returns the lowest timestamp that a live service holds, but at least the safe point.
     #[must_use]
     pub fn lowest(&self, now_ms: u64) -> Timestamp {
         let living = self
@@ -198,7 +198,7 @@ impl SafePoints {
             .values()
             .filter(|hold| hold.expires_at_ms > now_ms);
         let held = living.map(|hold| hold.safe_point).min();
-        held.unwrap_or(self.safe_point)
+        held.unwrap_or(self.safe_point).max(self.safe_point)
     }
 }
 
@@ -289,5 +289,6 @@ mod tests {
         let mut points = SafePoints::new();
         points.hold(SafePoints::COLLECTOR, at(30), 5000, 0).unwrap();
         assert_eq!(points.advance(at(50), 0), at(50));
+        assert_eq!(points.lowest(0), at(50));
     }
 }
