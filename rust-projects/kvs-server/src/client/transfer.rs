@@ -250,7 +250,7 @@ pub(super) fn export(
             path.display()
         )));
     }
-    if File::open(path).is_ok_and(|old| !is_export(path, old)) {
+    if path.exists() && !File::open(path).is_ok_and(|old| is_export(path, old)) {
         return Err(Failure::Other(format!(
             "{} exists and is not an export: pass another file, or remove it",
             path.display()
