@@ -13,7 +13,7 @@ pub(crate) struct Script {
     pub(crate) code: Bytes,
     /// SHA-1 hash of the text in lower-case hexadecimal digits.
     pub(crate) sha: String,
-    /// `None` without such a first line.
+    /// `None` if the script has no `#!` line.
     pub(crate) flags: Option<Flags>,
 }
 

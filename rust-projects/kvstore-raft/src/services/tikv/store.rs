@@ -128,7 +128,7 @@ const MAX_LONG_READS: usize = 32;
 const MAX_OPEN_READS: usize = 8192;
 /// Maximum number of changes that read for a long time. Each needs a thread.
 const MAX_LONG_CHANGES: usize = 16;
-/// Maximum number of long reads for resolving locks. Each needs a thread.
+/// Maximum number of long reads for resolving locks, garbage collection and expiry. Each needs a thread.
 const MAX_LONG_LOCK_READS: usize = 8;
 /// Number of threads that long reads of all kinds can occupy.
 pub(crate) const LONG_READ_THREADS: usize = MAX_LONG_READS + MAX_LONG_CHANGES + MAX_LONG_LOCK_READS;
@@ -146,14 +146,14 @@ pub(super) struct Store {
     pub(super) open_reads: Semaphore,
     /// Changes have their own places for long reads, because they hold latches while they wait.
     long_changes: Semaphore,
-    /// The places for long reads that resolve locks. They have no time limit.
+    /// The places for long reads without a time limit: see [`MAX_LONG_LOCK_READS`].
     pub(super) long_lock_reads: Semaphore,
     pub(super) to_leader: LeaderChannel,
     /// The deletion of a range has no latches, so it takes this lock exclusively. Every other change holds the lock in shared mode, from
     /// the time it takes its snapshot until it is applied.
     deleting: Arc<RwLock<()>>,
     /// Limits the number of requests that check or resolve the locks of other transactions. Each can hold megabytes of keys while it waits.
-    /// Garbage collection needs no permit, because it sends one request at a time.
+    /// Garbage collection needs no permit, because it resolves locks with one request at a time.
     pub(super) resolving: Semaphore,
     /// Held while the safe points change.
     pub(super) changing_points: Arc<tokio::sync::Mutex<()>>,

@@ -304,7 +304,7 @@ pub(super) async fn rollback(
 }
 
 /// Splits `mutations` into a request for the keys that must be new and one for the others, each with the positions of its keys. The request
-/// with the primary key comes first. If the second fails, the client releases the locks of the first, as it does for keys in two regions.
+/// with the primary key comes first. If the second fails, the locks of the first stay until the client releases them or they expire.
 fn by_assertion(template: &Acquire, mutations: &[pb::Mutation]) -> Vec<(Vec<usize>, Acquire)> {
     let group = |must_be_new| {
         let (positions, keys): (Vec<_>, _) = (mutations.iter().enumerate())

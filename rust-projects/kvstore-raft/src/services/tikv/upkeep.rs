@@ -156,8 +156,8 @@ async fn expire(store: &Arc<Store>, range: &mut KeyRange) -> Result<(), Failure>
     }
 }
 
-/// Returns the number of keys to examine next, after `found` of `limit` keys had garbage. With much garbage, one request at a time would
-/// be slower than many clients.
+/// Returns the number of keys to examine next, after `found` of `limit` keys had garbage. With a fixed number, clients could create garbage
+/// faster than it is removed.
 fn next_limit(limit: usize, found: usize) -> usize {
     (4 * found).clamp(PAGE, (2 * limit).min(MAX_REQUESTS * PAGE))
 }
@@ -173,8 +173,11 @@ async fn in_pages<F: Future<Output = Result<(), Failure>> + Send + 'static>(
         .map(|keys| remove(Arc::clone(store), keys.to_vec()));
     let mut tasks = JoinSet::from_iter(pages);
     while let Some(result) = tasks.join_next().await {
-        // The tasks are cancelled when the node stops.
-        result.unwrap_or(Err(Failure::Unknown))?;
+        result.map_err(|error| match error.is_panic() {
+            true => Failure::Broken(error.to_string()),
+            // The tasks are cancelled when the node stops.
+            false => Failure::Unknown,
+        })??;
     }
     Ok(())
 }
