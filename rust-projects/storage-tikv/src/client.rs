@@ -48,7 +48,7 @@ impl Client {
             found.map_err(|failure| cluster.error(failure))?;
             let now = cluster.timestamp(session.until).await?;
             let mut space = Space::new(KEYSPACE, &namespace);
-            match session.get(&[space.key(b"")], now).await {
+            match session.get(&[space.key(b"")], now, None).await {
                 // After its upgrade, such a cluster accepts both versions, so the next client would look for the keys in another place.
                 Err(error) if error.to_string().contains(OLD_NODE_REFUSAL) => {
                     return Err(backend(
@@ -57,7 +57,7 @@ impl Client {
                 }
                 Err(error) if names_api_version(&error) => {
                     (session.version, space) = (ApiVersion::V1, Space::new(b"", &namespace));
-                    session.get(&[space.key(b"")], now).await?
+                    session.get(&[space.key(b"")], now, None).await?
                 }
                 result => result?,
             };

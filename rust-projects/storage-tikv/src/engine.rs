@@ -199,6 +199,7 @@ impl TikvEngine {
             client: Arc::clone(&self.client),
             at,
             unix_offset_ms: self.client.cluster.unix_offset_ms(),
+            max_lock_age: None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::Timestamp;
@@ -113,13 +114,19 @@ impl Session {
         }
     }
 
-    /// Returns the values of the sorted `keys`. Keys without a value are left out.
+    /// Returns the values of the sorted `keys`. Keys without a value are left out. Fails with [`Error::KeyLocked`] instead of waiting for a
+    /// transaction that is older than `max_lock_age`.
     pub(crate) async fn get(
         &self,
         mut keys: &[Bytes],
         at: Timestamp,
+        max_lock_age: Option<Duration>,
     ) -> Result<HashMap<Bytes, Bytes>> {
-        let (mut found, mut limit, mut waits) = (HashMap::new(), MAX_KEYS, Waits::default());
+        let (mut found, mut limit) = (HashMap::new(), MAX_KEYS);
+        let mut waits = Waits {
+            max_lock_age,
+            ..Waits::default()
+        };
         while !keys.is_empty() {
             let (mut reply, count) = self
                 .get_some(keys, at, IsolationLevel::Si, &mut limit)
@@ -252,8 +259,13 @@ impl Session {
         waits.attempts += 1;
         waits.locked_at = Some(Instant::now());
         let resolved = self.resolve(locks.collect::<Result<_>>()?).await;
-        let is_free = resolved.map_err(|error| self.blame_lock(error, waits))?;
-        match is_free || waits.pauses.wait(self.until).await {
+        let Some((key, age)) = resolved.map_err(|error| self.blame_lock(error, waits))? else {
+            return Ok(());
+        };
+        if waits.max_lock_age.is_some_and(|max| age > max) {
+            return Err(Error::KeyLocked { key });
+        }
+        match waits.pauses.wait(self.until).await {
             true => Ok(()),
             false => Err(self.contended(waits.attempts)),
         }
@@ -268,8 +280,12 @@ impl Session {
         }
     }
 
-    /// Commits or removes `locks`, as their primary keys say. Returns false at the first lock of a running transaction.
-    pub(crate) async fn resolve(&self, locks: Vec<kv::LockInfo>) -> Result<bool> {
+    /// Commits or removes `locks`, as their primary keys say. Stops at the first lock of a running transaction, and returns its key and
+    /// the age of the transaction.
+    pub(crate) async fn resolve(
+        &self,
+        locks: Vec<kv::LockInfo>,
+    ) -> Result<Option<(Bytes, Duration)>> {
         let now = self.cluster.timestamp(self.until).await?;
         let is_alike = |a: &kv::LockInfo, b: &kv::LockInfo| {
             (a.lock_version, &a.primary_lock, a.lock_type)
@@ -296,19 +312,20 @@ impl Session {
                 Action::LockNotExistDoNothing | Action::TtlExpirePessimisticRollback
             );
             let keys: Vec<_> = locks.iter().map(|lock| lock.key.clone()).collect();
+            let running = Some((lock.key.clone(), Duration::from_millis(age_ms)));
             match &status.error {
                 Some(error) if error.txn_not_found.is_none() => return Err(refused(error)),
-                Some(_) => return Ok(false),
-                None if status.lock_ttl > 0 || status.lock_info.is_some() => return Ok(false),
+                Some(_) => return Ok(running),
+                None if status.lock_ttl > 0 || status.lock_info.is_some() => return Ok(running),
                 None if is_pessimistic => self.unlock(&keys, lock).await?,
-                None if is_undecided => return Ok(false),
+                None if is_undecided => return Ok(running),
                 None => {
                     self.finish(&keys, lock.lock_version, status.commit_version)
                         .await?;
                 }
             }
         }
-        Ok(true)
+        Ok(None)
     }
 
     pub(crate) async fn status(
@@ -443,6 +460,7 @@ impl Session {
                 let next = storage::successor(&last.key).into();
                 self.resolve(reply.locks)
                     .await?
+                    .is_none()
                     .then_some(next)
                     .ok_or_else(|| self.contended(1))
             }
@@ -478,6 +496,8 @@ impl Session {
 /// The state of a read that waits for locks.
 #[derive(Default)]
 struct Waits {
+    /// The age of a transaction above which the read does not wait for it.
+    max_lock_age: Option<Duration>,
     /// The time at which the read has last met a lock.
     locked_at: Option<Instant>,
     pauses: Pauses,

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use percolator::Timestamp;
@@ -37,9 +38,19 @@ pub struct View {
     pub(crate) client: Arc<Client>,
     pub(crate) at: Timestamp,
     pub(crate) unix_offset_ms: i64,
+    pub(crate) max_lock_age: Option<Duration>,
 }
 
 impl View {
+    /// Returns a view whose `get` and `multi_get` fail with [`Error::KeyLocked`] instead of waiting for a transaction that is older than `age`.
+    #[must_use]
+    pub fn with_max_lock_age(&self, age: Duration) -> Self {
+        Self {
+            max_lock_age: Some(age),
+            ..self.clone()
+        }
+    }
+
     /// Returns the timestamp. Its upper bits are a time in milliseconds that never goes back.
     pub fn timestamp(&self) -> Timestamp {
         self.at
@@ -118,10 +129,16 @@ impl Reader for View {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>> {
-        let (wanted, at) = (self.sorted(keys), self.at);
+        let (wanted, at, max_lock_age) = (self.sorted(keys), self.at, self.max_lock_age);
         let found = self
             .client
-            .run(|session| async move { session.get(&wanted, at).await })?;
+            .run(|session| async move { session.get(&wanted, at, max_lock_age).await })
+            .map_err(|error| match error {
+                Error::KeyLocked { key } => Error::KeyLocked {
+                    key: self.client.space.strip(&key),
+                },
+                other => other,
+            })?;
         let value = |key: &&[u8]| found.get(&self.client.space.key(key)).cloned();
         Ok(keys.iter().map(value).collect())
     }

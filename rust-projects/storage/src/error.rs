@@ -184,6 +184,12 @@ pub enum Error {
         /// Number of attempts to write the batch.
         attempts: u32,
     },
+    /// A running transaction has locked a key of a remote engine, and the read did not wait for it.
+    #[error("another transaction has locked a key: try again")]
+    KeyLocked {
+        /// The locked key.
+        key: bytes::Bytes,
+    },
     /// The batch changes more keys than the engine accepts, so the engine wrote none of its changes. Each key that a
     /// range deletion removes counts as changed.
     #[error("the batch changes more than {max} keys: split it, or delete the range in parts")]

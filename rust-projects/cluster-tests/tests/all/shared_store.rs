@@ -451,6 +451,33 @@ async fn garbage_collection_passes_many_locks_with_long_keys() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn locked_key_fails_no_command_for_other_keys() {
+    let cluster = Cluster::start(1);
+    cluster.engine("shop");
+    let (_server, port) = server(&cluster);
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rlocked";
+    lost.prewrite(key, &[key], 600_000, false).await;
+    let mut clients = Vec::new();
+    for key in ["locked", "a", "d", "locked", "b", "e", "locked", "c", "f"] {
+        for name in ["GET", "INCR"] {
+            let mut client = connect(port);
+            client.send(&[name.as_bytes(), key.as_bytes()]).unwrap();
+            client.flush().unwrap();
+            clients.push((key, client));
+        }
+    }
+    for (key, mut client) in clients {
+        let reply = client.receive().unwrap();
+        assert_eq!(
+            matches!(reply, Reply::Error(_)),
+            key == "locked",
+            "{key}: {reply:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn scan_that_times_out_fails_no_other_command() {
     let cluster = Cluster::start(1);
     cluster.engine("shop");
@@ -467,15 +494,19 @@ async fn scan_that_times_out_fails_no_other_command() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn expired_key_that_always_conflicts_is_skipped() {
+async fn expired_keys_that_are_locked_are_skipped() {
     let cluster = Cluster::start(1);
     let (engine, mut batch) = (cluster.engine("shop"), storage::Batch::new());
     commands::keyspace::set(&mut batch, b"used", b"", Some(1));
+    commands::keyspace::set(&mut batch, b"written", b"", Some(1));
     commands::keyspace::set(&mut batch, b"later", b"", Some(2));
     storage::Engine::write(&engine, &batch).unwrap();
     let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
     let key = "keyproof/shop\0rused";
     lost.lock(key, &[key], 600_000).await;
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rwritten";
+    lost.prewrite(key, &[key], 600_000, false).await;
     let _server = server(&cluster);
     until("the other key is removed", || {
         (!engine.contains(b"rlater").unwrap()).then_some(())

@@ -16,7 +16,7 @@ use storage_tikv::{Changes, View};
 use tokio::sync::Semaphore;
 
 use super::reader::{Prefetch, TransactionReader};
-use super::{GC_AGE, Server, ServerError, spawn_loop};
+use super::{GC_AGE, MAX_LOCK_AGE, Server, ServerError, spawn_loop};
 
 /// Pause between two frequent sweeps.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -28,7 +28,7 @@ const MIN_SCAN_MS: u64 = 2000;
 const STEP_ENTRIES: usize = 512;
 /// Size of the entries that a sweep reads before it removes them, in bytes.
 const PAGE_BYTES: usize = 256 << 10;
-/// Duration of a frequent sweep from which it slows down writes.
+/// Once a frequent sweep has run this long, it slows down writes.
 const LONG_SWEEP: Duration = Duration::from_secs(2);
 /// Maximum time for which a client waits for a sweep.
 const MAX_DELAY: Duration = Duration::from_secs(2);
@@ -156,10 +156,11 @@ impl<'a> Sweep<'a> {
         }
     }
 
-    /// Removes `entries` in one transaction. Returns the number of removed keys; `None` after a conflict.
+    /// Removes `entries` in one transaction. Returns the number of removed keys; `None` if another transaction uses one of them.
     fn try_remove(&self, entries: &[Bytes]) -> commands::Result<Option<usize>> {
         let mut is_repeated = false;
-        self.server.engine.transact(|view, _| {
+        let result = self.server.engine.transact(|view, _| {
+            let view = &view.with_max_lock_age(MAX_LOCK_AGE);
             if std::mem::replace(&mut is_repeated, true) {
                 return Ok((None, Changes::default()));
             }
@@ -174,7 +175,11 @@ impl<'a> Sweep<'a> {
             let (now, mut batch) = (self.server.time_of(view), Batch::new());
             let swept = keyspace::expire_entries(&reader, now, stored, &mut batch)?;
             Ok((Some(swept.keys), Changes::of(&batch, &reader)?))
-        })
+        });
+        match result {
+            Err(commands::Error::Storage(Error::KeyLocked { .. })) => Ok(None),
+            other => other,
+        }
     }
 }
 

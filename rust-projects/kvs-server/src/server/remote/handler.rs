@@ -186,7 +186,7 @@ impl RemoteHandler {
     /// large, refuses a transaction that only reads. In another transaction, refuses only the remaining commands about the connection.
     async fn finish_exec(&mut self, task: &Task, mut replies: Vec<Reply>) -> Reply {
         let (server, arrived) = (Arc::clone(&self.server), coarse_time());
-        // Keep the turn until the end, because the memory budget counts the new replies only then.
+        // Hold `slow_command` until the end, because the memory budget counts the new replies only then.
         let mut turn = None;
         let (mut size, mut refusal) = (self.server.exec_size(), None);
         let is_late = || coarse_time() - arrived > MAX_WAIT;

@@ -37,6 +37,8 @@ const PATIENCE: Duration = Duration::from_secs(5);
 const MAX_REPLY_BYTES: usize = 64 << 20;
 /// Time for which `--store-gc` keeps replaced versions, and the pause between two of its rounds.
 const GC_AGE: Duration = Duration::from_secs(600);
+/// Age of a transaction above which its locks no longer delay the work on other keys.
+const MAX_LOCK_AGE: Duration = Duration::from_millis(500);
 /// Size of the changes, locks and replies, in bytes, at which a transaction takes no further task.
 const FULL_BYTES: usize = 1 << 20;
 
@@ -108,20 +110,22 @@ pub(super) fn run(
     served
 }
 
-/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row.
+/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row, and
+/// retries them after a shorter pause that doubles.
 fn spawn_loop(
     pause: Duration,
     mut work: impl FnMut() -> commands::Result<()> + Send + 'static,
 ) -> Result<(), ServerError> {
     let repeat = move || {
-        let mut has_failed = false;
+        let mut retry_pause = None;
         loop {
             let result = work();
-            if let (Err(error), false) = (&result, has_failed) {
+            if let (Err(error), None) = (&result, retry_pause) {
                 tracing::warn!(%error, "cannot remove expired keys or old versions from the cluster");
             }
-            has_failed = result.is_err();
-            std::thread::sleep(pause);
+            let doubled = retry_pause.map_or(PATIENCE, |last: Duration| 2 * last);
+            retry_pause = result.is_err().then(|| doubled.min(pause));
+            std::thread::sleep(retry_pause.unwrap_or(pause));
         }
     };
     std::thread::Builder::new()

@@ -3,8 +3,8 @@
 //! A task goes to a queue that depends on its first key. So the writes of one key do not conflict within a server, and the keys of a
 //! transaction usually lie in one region, where it commits in one phase.
 //!
-//! A task whose key other transactions keep writing would make all tasks of its transaction fail. So it moves to a queue for such tasks.
-//! New writes of this key to the same queue follow it, because they would otherwise conflict with it.
+//! A task whose key other transactions keep writing or locking would make all tasks of its transaction fail. So it moves to a queue for such tasks.
+//! New tasks with this key follow it.
 
 use std::collections::{HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -34,12 +34,14 @@ enum Kind {
     Writes,
     /// Writes that have caused conflicts. There is one queue for tasks that can be slow, which may never succeed, and one for the others.
     Conflicts,
+    /// Reads that wait for an old lock, in two queues like the conflicts.
+    LockedReads,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 struct QueueId {
     kind: Kind,
-    /// `None` for tasks without keys, which may be slow, for writes of several keys, and for keys whose region is not known yet.
+    /// `None` for tasks without keys, for writes of several keys, and for keys whose region is not known yet.
     region: Option<u64>,
     number: u64,
 }
@@ -72,7 +74,7 @@ type Contended = HashMap<(QueueId, Bytes), Weak<QueueId>>;
 pub(super) struct Queues {
     /// The queues that have a thread or wait for one, with their waiting jobs.
     jobs: Mutex<HashMap<QueueId, VecDeque<Job>>>,
-    /// The queues for conflicts that have jobs for a key, by the queue that these jobs have left and the key.
+    /// Maps a queue and a key to the queue for conflicts to which the jobs with this key have moved.
     contended: Mutex<Contended>,
     pub(super) threads: Arc<Threads>,
 }
@@ -116,7 +118,10 @@ impl Queues {
             .or_default();
         let known = entry.upgrade();
         let queue = known.unwrap_or(Arc::new(QueueId {
-            kind: Kind::Conflicts,
+            kind: match from.kind {
+                Kind::Reads => Kind::LockedReads,
+                _ => Kind::Conflicts,
+            },
             region: None,
             number: is_slow.into(),
         }));
@@ -152,7 +157,8 @@ impl Queues {
 fn queue_of(server: &Server, client: u64, task: &Task) -> QueueId {
     let (writes, mut keys) = (task.writes(), task.heads());
     let (region, number) = match (keys.next(), keys.next()) {
-        (None, _) => (None, client % QUEUES_PER_REGION),
+        // These tasks may be slow, so they share no queue with keys whose region is unknown.
+        (None, _) => (None, QUEUES_PER_REGION + 1 + client % QUEUES_PER_REGION),
         // Writes of several keys would conflict with each other in different queues.
         (Some(first), Some(second)) if writes && first != second => (None, QUEUES_PER_REGION),
         (Some(key), _) => (
@@ -231,7 +237,8 @@ fn serve(server: &Arc<Server>, id: QueueId, thread: Thread) -> Vec<Job> {
         let Some(first) = jobs.first() else {
             break jobs;
         };
-        let give_up_at = (id.kind == Kind::Writes).then(|| first.queued_at + MAX_CONFLICT_WAIT);
+        let give_up_at = matches!(id.kind, Kind::Reads | Kind::Writes)
+            .then(|| first.queued_at + MAX_CONFLICT_WAIT);
         let place = Place::new();
         let transaction = || execute(server, &tasks, thread, &place, give_up_at);
         let conflict = match catch_unwind(AssertUnwindSafe(transaction)) {

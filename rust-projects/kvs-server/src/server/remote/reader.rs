@@ -22,7 +22,7 @@ const MAX_CACHED_BYTES: usize = 16 << 20;
 /// Number of requests to the cluster above which a task is long. The time limit of a long task includes its time in the queue. A short
 /// task may always read for [`PATIENCE`], so that it survives an election.
 const SHORT_REQUESTS: usize = 256;
-/// The same for a task that has used up its time in the queue.
+/// Maximum number of requests for a task that has used up its time in the queue.
 pub(super) const CHEAP_REQUESTS: usize = 16;
 /// Reading this many bytes counts as one request.
 const BYTES_PER_REQUEST: usize = 16 << 10;
@@ -30,7 +30,7 @@ const BYTES_PER_REQUEST: usize = 16 << 10;
 const LARGE_READ_BYTES: usize = 4 << 20;
 /// Time after which a transaction takes no further task, if it has sent more than [`SHARED_REQUESTS`].
 const FULL_READ_TIME: Duration = Duration::from_millis(500);
-/// A transaction with the maximum number of keys needs this many requests. If these are slow, smaller transactions would make the cluster even slower.
+/// Number of requests that fetch the keys of a full transaction. Ending a transaction earlier would only add load to a slow cluster.
 const SHARED_REQUESTS: usize = 4;
 
 /// How many of the expected keys a reader fetches together.

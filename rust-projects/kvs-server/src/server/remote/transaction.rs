@@ -19,11 +19,11 @@ use wire::Reply;
 use super::memory::Place;
 use super::reader::{CHEAP_REQUESTS, Prefetch, TransactionReader};
 use super::threads::Thread;
-use super::{FULL_BYTES, GC_AGE, Server, expiry};
+use super::{FULL_BYTES, GC_AGE, MAX_LOCK_AGE, Server, expiry};
 
 /// Number of keys at which a transaction takes no further task.
 const FULL_KEYS: usize = 1024;
-/// Time of the tasks that can be slow at which a transaction takes no further task. Other tasks do not count: they mostly wait for the
+/// Once scripts and other slow tasks have run this long, a transaction takes no further task. Other tasks do not count: they mostly wait for the
 /// cluster, and smaller transactions would make a slow cluster even slower.
 const FULL_TIME: Duration = Duration::from_millis(50);
 /// Time in the queue after which even a cheap task is refused. Thousands of cheap tasks together take long too.
@@ -148,7 +148,7 @@ impl Done {
     }
 }
 
-/// The reason why a transaction was given up: other transactions keep writing one of its keys. No task has taken effect.
+/// The reason why a transaction was given up: other transactions keep writing or locking one of its keys. No task has taken effect.
 pub(super) struct Conflict {
     pub(super) key: Bytes,
     /// The indexes of the tasks that use the key.
@@ -157,8 +157,34 @@ pub(super) struct Conflict {
     pub(super) executed: usize,
 }
 
+impl Conflict {
+    /// Returns the conflict for a locked `key` that was found while the task with the index `current` ran.
+    fn of_lock(key: Bytes, tasks: &[(Arc<Task>, Duration)], current: usize) -> Self {
+        let uses_key = |at: &usize| tasks[*at].0.heads().any(|head| head == key);
+        let mut users: BTreeSet<_> = (current..tasks.len()).filter(uses_key).collect();
+        // A script can read keys that it has not declared.
+        if users.is_empty() {
+            users.insert(current);
+        }
+        Self {
+            key,
+            tasks: users,
+            executed: tasks.len(),
+        }
+    }
+}
+
+/// The effect of the tasks that fit into one transaction.
+struct Attempt {
+    results: Vec<Done>,
+    changes: Changes,
+    /// The keys that each task writes or locks.
+    used_keys: Vec<Vec<Bytes>>,
+}
+
 /// Executes the first of `tasks`, and as many of the following ones as fit into one transaction. Returns their results. Each task
 /// comes with the time for which it has waited. From the time `give_up_at` on, returns a conflict instead of repeating the transaction.
+/// With `give_up_at`, a lock that is older than [`MAX_LOCK_AGE`] is a conflict too.
 pub(super) fn execute<'a>(
     server: &'a Server,
     tasks: &[(Arc<Task>, Duration)],
@@ -197,10 +223,15 @@ pub(super) fn execute<'a>(
             .iter()
             .filter(|(task, waited)| !task.is_refused(*waited));
         let expected = accepted.flat_map(|(task, _)| task.heads());
+        let view = &view.with_max_lock_age(give_up_at.map_or(Duration::MAX, |_| MAX_LOCK_AGE));
         let reader = TransactionReader::new(view, expected, prefetch, &admit_large);
-        let (results, changes);
-        (results, changes, used_keys) = attempt(server, view, &reader, tasks)?;
-        Ok((Ok(results), changes))
+        Ok(match attempt(server, view, &reader, tasks)? {
+            Ok(attempt) => {
+                used_keys = attempt.used_keys;
+                (Ok(attempt.results), attempt.changes)
+            }
+            Err(conflict) => (Err(conflict), Changes::default()),
+        })
     });
     server.transactions.add(1);
     result.unwrap_or_else(|error| {
@@ -214,13 +245,13 @@ pub(super) fn execute<'a>(
     })
 }
 
-/// Executes as many of `tasks` on `view` as fit into one transaction. Returns their results, their changes, and the keys that each one uses.
+/// Executes as many of `tasks` on `view` as fit into one transaction.
 fn attempt(
     server: &Server,
     view: &View,
     reader: &TransactionReader<'_>,
     tasks: &[(Arc<Task>, Duration)],
-) -> commands::Result<(Vec<Done>, Changes, Vec<Vec<Bytes>>)> {
+) -> commands::Result<Result<Attempt, Conflict>> {
     server.attempts.add(1);
     let mut transaction = Transaction {
         server,
@@ -249,7 +280,10 @@ fn attempt(
                 added_entries: std::mem::take(&mut transaction.added_entries),
                 is_too_large: false,
             },
-            // The other tasks would wait as long again, one after the other.
+            Err(commands::Error::Storage(Error::KeyLocked { key })) => {
+                return Ok(Err(Conflict::of_lock(key, tasks, used_keys.len())));
+            }
+            // The failed request also had the keys of the other tasks. Each of them would repeat it, and time out too.
             Err(error) if has_timed_out && reader.has_prefetch_failed() => return Err(error),
             Err(error) => Done::failed(&error),
         });
@@ -258,7 +292,11 @@ fn attempt(
             break;
         }
     }
-    Ok((results, transaction.changes, used_keys))
+    Ok(Ok(Attempt {
+        results,
+        changes: transaction.changes,
+        used_keys,
+    }))
 }
 
 /// Returns the context for commands that read from `reader`.
