@@ -11,6 +11,7 @@ pub(crate) mod http_listener;
 pub(crate) mod metrics;
 pub(crate) mod peer_protocol;
 pub(crate) mod request_memory;
+mod short_chains;
 pub(crate) mod tls;
 pub(crate) mod token;
 

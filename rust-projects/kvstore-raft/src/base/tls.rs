@@ -18,7 +18,8 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::client::verify_server_name;
+use rustls::client::danger::ServerCertVerifier;
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::crypto::CryptoProvider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
@@ -28,9 +29,10 @@ use rustls::{
     CertificateError, ClientConfig, ConfigBuilder, RootCertStore, ServerConfig, WantsVerifier,
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
-use tonic::transport::{Certificate, ClientTlsConfig, Endpoint, Identity};
+use tonic::transport::{ClientTlsConfig, Endpoint, Identity};
 
 use super::anonymous_tls;
+use super::short_chains::{self, ShortChains};
 
 /// Application protocol (ALPN) of connections on which both sides prove that they know the cluster's token.
 pub(super) const MEMBER_PROTOCOL: &[u8] = b"keyproof-member";
@@ -90,6 +92,7 @@ pub struct Credentials(Option<Arc<Mutual>>);
 struct Mutual {
     server: TlsAcceptor,
     client: ClientTlsConfig,
+    server_verifier: Arc<dyn ServerCertVerifier>,
     member: TlsConnector,
     certificate: CertificateDer<'static>,
 }
@@ -122,11 +125,13 @@ impl TlsFiles {
 
 impl Mutual {
     fn read(cert: &Path, key: &Path, ca: &Path) -> Result<Self, TlsError> {
-        let (_, ca_pem) = certificates("--tls-ca", ca)?;
+        let server_verifier = server_verifier("--tls-ca", ca)?;
         let (chain, cert_pem) = certificates("--tls-cert", cert)?;
         let (private, key_pem) = private_key("--tls-key", key)?;
         let verifier = verifier("--tls-ca", ca)?;
         // Check the certificate now: otherwise only the logs of the other nodes would say that it is invalid.
+        short_chains::check_length(&chain[1..])
+            .map_err(|why| TlsError(format!("--tls-cert: {why}")))?;
         let held = verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now());
         held.map_err(|why| {
             let (cert, ca) = (cert.display(), ca.display());
@@ -136,7 +141,8 @@ impl Mutual {
         })?;
         let certificate = chain[0].clone();
         let member = client_builder()
-            .with_root_certificates(roots("--tls-ca", ca)?)
+            .dangerous()
+            .with_custom_certificate_verifier(Arc::clone(&server_verifier))
             .with_client_auth_cert(chain.clone(), private.clone_key())
             .map_err(|error| unfit(&error, "--tls-key", cert, key))?;
         let builder = server_builder().with_client_cert_verifier(verifier);
@@ -144,12 +150,11 @@ impl Mutual {
             .with_single_cert(chain, private)
             .map_err(|error| unfit(&error, "--tls-key", cert, key))?;
         server.alpn_protocols = vec![MEMBER_PROTOCOL.to_vec(), b"h2".to_vec()];
-        let client = ClientTlsConfig::new()
-            .ca_certificate(Certificate::from_pem(ca_pem))
-            .identity(Identity::from_pem(cert_pem, key_pem));
+        let client = ClientTlsConfig::new().identity(Identity::from_pem(cert_pem, key_pem));
         Ok(Self {
             server: acceptor(server),
             client,
+            server_verifier,
             member: member_connector(member),
             certificate,
         })
@@ -179,7 +184,10 @@ impl Credentials {
         let host = split_address(address)?.0.to_str().into_owned();
         match &self.0 {
             Some(mutual) => endpoint
-                .tls_config(mutual.client.clone().domain_name(host))
+                .tls_config_with_verifier(
+                    mutual.client.clone().domain_name(host),
+                    Arc::clone(&mutual.server_verifier),
+                )
                 .map_err(|_| wrong()),
             None if is_this_machine(&host) => Ok(endpoint),
             None => Err(AddressError::Unguarded(address.to_owned())),
@@ -351,6 +359,15 @@ fn private_key(option: &str, path: &Path) -> Result<(PrivateKeyDer<'static>, Pem
 fn verifier(option: &str, path: &Path) -> Result<Arc<dyn ClientCertVerifier>, TlsError> {
     WebPkiClientVerifier::builder_with_provider(Arc::new(roots(option, path)?), provider())
         .build()
+        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
+        .map_err(|error| unexpected(option, path, "certificates of a CA", &error))
+}
+
+/// Returns a verifier like [`verifier`], for the certificates of servers.
+fn server_verifier(option: &str, path: &Path) -> Result<Arc<dyn ServerCertVerifier>, TlsError> {
+    WebPkiServerVerifier::builder_with_provider(Arc::new(roots(option, path)?), provider())
+        .build()
+        .map(|verifier| Arc::new(ShortChains(verifier)) as _)
         .map_err(|error| unexpected(option, path, "certificates of a CA", &error))
 }
 

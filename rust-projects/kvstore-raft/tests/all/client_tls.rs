@@ -48,7 +48,10 @@ fn client_config(files: &Files, shows: bool) -> Arc<ClientConfig> {
     Arc::new(match shows {
         false => builder.with_no_client_auth(),
         true => {
-            let chain = vec![CertificateDer::from_pem_file(&files.cert).unwrap()];
+            let chain = CertificateDer::pem_file_iter(&files.cert)
+                .unwrap()
+                .flatten()
+                .collect();
             let key = PrivateKeyDer::from_pem_file(&files.key).unwrap();
             builder.with_client_auth_cert(chain, key).unwrap()
         }
@@ -108,6 +111,20 @@ fn client_without_a_certificate_of_the_client_ca_is_refused() {
     others.trust(&[&authority]);
     let answered = connect(place.port(1), &others, true).call(&[b"GET", b"a"]);
     assert!(answered.is_err(), "{answered:?}");
+}
+
+#[test]
+fn long_certificate_chain_is_refused() {
+    let place = place(1, 1);
+    let authority = Authority::new("for clients");
+    let _node = node(&place, &authority, true, &[]);
+    let files = authority.issue(place.path(), "client");
+    let [leaf, ca] = [&files.cert, &files.ca].map(|path| std::fs::read_to_string(path).unwrap());
+    for (issuers, is_accepted) in [(3, true), (4, false)] {
+        std::fs::write(&files.cert, leaf.clone() + &ca.repeat(issuers)).unwrap();
+        let reply = connect(place.port(1), &files, true).call(&[b"PING"]);
+        assert_eq!(reply.is_ok(), is_accepted, "{reply:?}");
+    }
 }
 
 /// A resumed session would skip the check of the client's certificate, which may have expired since the first connection.
