@@ -13,6 +13,7 @@ use std::sync::Arc;
 
 use attestation::{Address, Claim, Committee, Handover, Hash, Signature, quorum};
 use bytes::{BufMut, Bytes};
+use commands::keyspace::VALUE_OVERHEAD_BYTES;
 use commands::{Command, Database};
 use raft::{Configuration, Entry, Index, NodeId, Payload};
 use storage::{Batch, Reader};
@@ -370,7 +371,13 @@ impl Machine {
         if let Err(refusal) = self.attestation.admit(&key) {
             return Ok(refusal);
         }
-        if !fits(read("STRLEN")?) {
+        // Release 0.1 stored even the largest value in one record, and STRLEN would read all of it.
+        let head = Database::default().value_key(&key);
+        let head_bytes = match reader.known_len(&head) {
+            Some(len) => len,
+            None => reader.get(&head)?.map_or(0, |head| head.len()),
+        };
+        if head_bytes > MAX_ATTESTED_BYTES + VALUE_OVERHEAD_BYTES || !fits(read("STRLEN")?) {
             return Ok(Reply::error(format!(
                 "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
             )));
@@ -417,3 +424,39 @@ impl Replica {
 /// The error reply to ATTEST while attestation is off.
 pub const ATTESTATION_IS_OFF: &str =
     "ERR attestation is off: turn it on with `kvs-admin cluster attest --prefix PREFIX`";
+
+#[cfg(test)]
+mod tests {
+    use storage::Engine;
+    use storage::file::fault::{Fault, FaultFs, Operation};
+    use storage::kvs::{LogEngine, Options};
+
+    use super::*;
+
+    #[test]
+    fn long_value_of_release_0_1_is_refused_without_reading_it() {
+        let disk = FaultFs::new();
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            ..Options::small()
+        };
+        let engine = Arc::new(LogEngine::open(std::path::Path::new("/state"), options).unwrap());
+        let (members, mut batch) = (Configuration::of_voters([1]), Batch::new());
+        let mut machine = Machine::open(engine.clone(), &members).unwrap();
+        machine.set_prefix(Some(Bytes::new()), 1, members, &mut batch);
+        commands::keyspace::set(&mut batch, b"long", &vec![0; 200_000], None);
+        commands::keyspace::set(
+            &mut batch,
+            b"short",
+            &[0; MAX_ATTESTED_BYTES],
+            Some(1 << 60),
+        );
+        engine.write(&batch).unwrap();
+        let mut claim = |key: &'static str| machine.claim(key.into(), 1, &*engine);
+        assert!(matches!(claim("short"), Ok(Reply::Array(_))));
+        disk.fail_from(1, Fault::Io, |it| matches!(it, Operation::Read { .. }));
+        assert!(matches!(claim("long"), Ok(Reply::Error(_))));
+        claim("short").unwrap_err();
+    }
+}
