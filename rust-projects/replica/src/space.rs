@@ -291,14 +291,9 @@ impl Replica {
     /// Returns an up-to-date voter that could accept much more data than this leader.
     fn leader_with_more_room(&self) -> Option<NodeId> {
         let wanted = 2 * self.room() + SMALL_BYTES;
-        let mut peers = self.core.progress().filter(|peer| {
-            peer.node != self.core.id()
-                && self.core.configuration().1.is_voter(peer.node)
-                && peer.matched >= self.core.committed()
-                && self.disks.room_of(peer.node) >= wanted
-        });
-        let peer = peers.next()?;
-        (self.room_of_majority() >= wanted).then_some(peer.node)
+        let to = self.successor_among(|node| self.disks.room_of(node) >= wanted)?;
+        let peer = self.core.progress().find(|peer| peer.node == to)?;
+        (peer.matched >= self.core.committed() && self.room_of_majority() >= wanted).then_some(to)
     }
 
     /// Counts a write of `bytes` bytes as accepted, or returns the reason why it must be refused.

@@ -130,6 +130,21 @@ fn leader_with_a_full_disk_transfers_its_leadership() {
 }
 
 #[test]
+fn leader_with_a_full_disk_does_not_choose_a_dead_successor() {
+    for position in 0..4 {
+        let mut cluster = Cluster::of(5, 1..=5, |_| {});
+        let leader = cluster.leader();
+        let dead = (1..=5).filter(|&node| node != leader).nth(position);
+        cluster.cut_off.extend(dead);
+        cluster.pass(2000);
+        measure(&mut cluster, &[leader], 0);
+        assert_eq!(write(&mut cluster, leader, &set(1)), FULL);
+        measure(&mut cluster, &[leader], 0);
+        assert_ne!(cluster.leader(), leader);
+    }
+}
+
+#[test]
 fn entries_for_a_lagging_follower_stay_until_the_disk_is_full() {
     let mut cluster = Cluster::new(|_| {});
     let (leader, follower) = (cluster.leader(), cluster.follower());
