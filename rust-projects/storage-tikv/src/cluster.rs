@@ -271,7 +271,8 @@ impl Cluster {
                 self.update_members(driver.clone(), cluster_id).await;
                 send(driver, Some(header)).await
             };
-            let failure = match within(until.min(Instant::now() + ATTEMPT), attempt).await {
+            let deadline = Instant::now() + ATTEMPT;
+            let failure = match within(until.min(deadline), attempt).await {
                 Ok(answer) => return Ok(answer),
                 Err(failure) => failure,
             };
@@ -280,6 +281,9 @@ impl Cluster {
                 state.timestamps = None;
                 if let Some(address) = state.driver.take() {
                     state.channels.remove(&address);
+                } else if Instant::now() >= deadline {
+                    // After a partition, TCP can wait for minutes before it sends on an old connection again.
+                    state.channels.clear();
                 }
             }
             if !matches!(failure, Failure::Temporary(_)) || !pauses.wait(until).await {
@@ -530,5 +534,27 @@ impl Pauses {
         };
         sleep(pause).await;
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn silent_member_gets_a_new_connection() {
+        let member = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = format!("tikv://{}/shop", member.local_addr().unwrap());
+        let cluster = Cluster::new(&address.parse().unwrap());
+        let connections = async {
+            [
+                member.accept().await.unwrap(),
+                member.accept().await.unwrap(),
+            ]
+        };
+        tokio::select! {
+            _ = connections => {}
+            result = cluster.timestamp(Instant::now() + 10 * ATTEMPT) => panic!("{result:?}"),
+        }
     }
 }
