@@ -66,20 +66,28 @@ fn pointer(dir: &Path) -> PathBuf {
 }
 
 fn in_use(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
+    let named = read_pointer(files, dir)?;
+    let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
+    if has_engine(named)? {
+        return Ok(named);
+    }
+    // A switch of engines writes the file STATE before it empties the old engine. So if only other engines exist, STATE is lost or damaged, and
+    // they must not be deleted as leftovers.
+    let mut number = 0;
+    while number == 0 || files.exists(&dir.join(name(number)))? {
+        if has_engine(number)? {
+            return Err(StateError::NoName(pointer(dir)));
+        }
+        number += 1;
+    }
+    Ok(named)
+}
+
+/// Returns the number of the engine that the file STATE names; 0 without this file.
+fn read_pointer(files: &dyn FileSystem, dir: &Path) -> Result<u32, StateError> {
     let path = pointer(dir);
     if !files.exists(&path)? {
-        // A switch of engines writes the file STATE before it empties engine 0. So if only other engines exist, STATE was lost, and they must not be
-        // deleted as leftovers.
-        let has_engine = |number| files.exists(&dir.join(name(number)).join("KEYPROOF"));
-        let (mut number, mut has_other) = (1, false);
-        while files.exists(&dir.join(name(number)))? {
-            has_other |= has_engine(number)?;
-            number += 1;
-        }
-        return match has_other && !has_engine(0)? {
-            true => Err(StateError::NoName(path)),
-            false => Ok(0),
-        };
+        return Ok(0);
     }
     let text = files.read(&path)?;
     let text = String::from_utf8_lossy(&text);
@@ -367,7 +375,7 @@ mod tests {
     }
 
     #[test]
-    fn missing_state_file_is_an_error_and_deletes_no_data() {
+    fn missing_or_wrong_state_file_is_an_error_and_deletes_no_data() {
         let dir = tempfile::tempdir().unwrap();
         let open = || {
             StateDirs::open(
@@ -382,6 +390,8 @@ mod tests {
         let unused = states.stage().unwrap();
         states.stage().unwrap().switch().unwrap();
         drop((unused, states));
+        std::fs::write(pointer(dir.path()), "state-3\n").unwrap();
+        assert!(matches!(open(), Err(StateError::NoName(_))));
         std::fs::remove_file(pointer(dir.path())).unwrap();
         assert!(matches!(open(), Err(StateError::NoName(_))));
         assert!(dir.path().join("state-2/KEYPROOF").exists());
