@@ -52,9 +52,9 @@ const SERVER: &[u8] = b"server";
 /// Size of the buffers of a connection to a node of release 0.1.
 const BUFFER_BYTES: usize = 64 << 10;
 /// Time without received data after which a client sends an HTTP/2 ping.
-const PING_INTERVAL: Duration = Duration::from_secs(2);
+pub(crate) const PING_INTERVAL: Duration = Duration::from_secs(2);
 /// Time after which a client closes a connection whose ping has no answer. After a network failure, TCP alone can pause for two more minutes.
-const PING_TIMEOUT: Duration = Duration::from_secs(10);
+pub(crate) const PING_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A byte stream with or without TLS.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -266,10 +266,17 @@ async fn prove(stream: &mut client::TlsStream<impl Stream>, tokens: &[Token; 2])
     Ok(())
 }
 
+/// Connects to the first of `addrs` that answers. Each address has its own timeout.
 async fn connect_tcp(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
-    let socket = timeout(CONNECT_TIMEOUT, TcpStream::connect(addrs)).await??;
-    socket.set_nodelay(true)?;
-    Ok(socket)
+    let mut error = io::ErrorKind::AddrNotAvailable.into();
+    for addr in addrs {
+        error = match timeout(CONNECT_TIMEOUT, TcpStream::connect(addr)).await {
+            Ok(Ok(socket)) => return socket.set_nodelay(true).map(|()| socket),
+            Ok(Err(error)) => error,
+            Err(elapsed) => elapsed.into(),
+        };
+    }
+    Err(error)
 }
 
 async fn send(stream: &mut impl Stream, bytes: &[u8]) -> io::Result<()> {

@@ -7,6 +7,7 @@ use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
 
 use super::store::Store;
+use crate::base::authentication::{PING_INTERVAL, PING_TIMEOUT};
 use crate::node::cluster_state::{ClusterState, Shared};
 
 /// Maximum number of forwarded requests that wait for the leader's reply. Further requests wait on this node.
@@ -31,7 +32,10 @@ impl LeaderChannel {
         let endpoint = view.authenticator.credentials.endpoint(address).ok()?;
         // A request in the channel's buffer stays there after its client has cancelled it, and no longer counts towards the memory budget.
         let endpoint = endpoint.buffer_size(1).concurrency_limit(MAX_FORWARDED);
-        let channel = endpoint.connect_lazy();
+        let channel = endpoint
+            .http2_keep_alive_interval(PING_INTERVAL)
+            .keep_alive_timeout(PING_TIMEOUT)
+            .connect_lazy();
         *last = Some((term, address.clone(), channel.clone()));
         Some(channel)
     }
