@@ -116,6 +116,8 @@ pub(crate) fn main() -> ExitCode {
 }
 
 fn log_to_stderr(filter: &str, format: LogFormat) -> Result<(), ParseError> {
+    // These libraries log invalid input without a limit, so anyone could fill the disk. `filter` can turn them on by name.
+    let filter = format!("rustls=off,h2=off,hyper=off,tonic=off,{filter}");
     let filtered = tracing_subscriber::registry().with(filter.parse::<Targets>()?);
     let log = command_line::LogWriter::new(io::stderr());
     let lines = tracing_subscriber::fmt::layer().with_writer(move || log.clone());

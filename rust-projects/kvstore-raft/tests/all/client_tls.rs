@@ -127,6 +127,24 @@ fn long_certificate_chain_is_refused() {
     }
 }
 
+#[test]
+fn invalid_handshakes_do_not_fill_the_log() {
+    let place = place(1, 1);
+    let authority = Authority::new("for clients");
+    let _node = node(&place, &authority, false, &[]);
+    let config = client_config(&authority.issue(place.path(), "client"), false);
+    for _ in 0..200 {
+        let (mut stream, mut hello) = (open(place.port(1), &config), Vec::new());
+        stream.conn.write_tls(&mut hello).unwrap();
+        let name = hello.windows(9).position(|bytes| bytes == b"localhost");
+        hello[name.unwrap()] = 0x7f;
+        stream.sock.write_all(&hello).unwrap();
+        stream.sock.read_exact(&mut [0]).unwrap();
+    }
+    let log = std::fs::read_to_string(place.log(1)).unwrap();
+    assert!(log.lines().count() < 100, "{log}");
+}
+
 /// A resumed session would skip the check of the client's certificate, which may have expired since the first connection.
 #[test]
 fn tls_sessions_are_not_resumed() {
