@@ -110,8 +110,8 @@ pub(super) fn run(
     served
 }
 
-/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row, and
-/// retries them after a shorter pause that doubles.
+/// Starts a thread that repeats `work` after each `pause`, until the process ends. Logs the first of several failures in a row.
+/// After a failure, the pause starts at [`PATIENCE`] and doubles, but never exceeds `pause`.
 fn spawn_loop(
     pause: Duration,
     mut work: impl FnMut() -> commands::Result<()> + Send + 'static,

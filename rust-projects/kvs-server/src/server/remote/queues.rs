@@ -34,7 +34,7 @@ enum Kind {
     Writes,
     /// Writes that have caused conflicts. There is one queue for tasks that can be slow, which may never succeed, and one for the others.
     Conflicts,
-    /// Reads that wait for an old lock, in two queues like the conflicts.
+    /// Reads that wait for an old lock. There is one queue for tasks that can be slow, and one for the others.
     LockedReads,
 }
 
