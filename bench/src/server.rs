@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
+use resp::{Client, Reply};
 use test_support::{DEADLINE, Process, free_ports, is_installed, poll};
-use wire::{Client, Reply};
 
 use super::job::{Figures, quiet_disk};
 use super::report::Section;

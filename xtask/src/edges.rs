@@ -14,12 +14,12 @@ use crate::tidy::files;
 /// All crates, each with the workspace crates that it may use, separated by spaces.
 const TABLE: &[(&str, &str)] = &[
     ("storage", ""),
-    ("wire", ""),
+    ("resp", ""),
     ("secrets", ""),
     ("command-line", ""),
-    ("commands", "storage wire"),
-    ("scripting", "storage wire commands"),
-    ("resp-server", "wire secrets commands"),
+    ("commands", "storage resp"),
+    ("scripting", "storage resp commands"),
+    ("resp-server", "resp secrets commands"),
     ("history", ""),
     ("simulation", ""),
     ("planted-bugs", ""),
@@ -28,33 +28,33 @@ const TABLE: &[(&str, &str)] = &[
     ("raft-log", "raft storage"),
     ("project-1", ""),
     ("project-2", "storage commands"),
-    ("project-3", "storage wire commands"),
-    ("project-4", "storage wire commands"),
-    ("test-support", "wire"),
+    ("project-3", "storage resp commands"),
+    ("project-4", "storage resp commands"),
+    ("test-support", "resp"),
     ("percolator", "storage history"),
-    ("attestation", "wire"),
+    ("attestation", "resp"),
     (
         "replica",
-        "attestation storage wire commands scripting raft percolator",
+        "attestation storage resp commands scripting raft percolator",
     ),
     ("proto", ""),
     ("storage-tikv", "storage percolator proto"),
     (
         "kvs-server",
-        "storage storage-tikv wire secrets command-line resp-server commands scripting",
+        "storage storage-tikv resp secrets command-line resp-server commands scripting",
     ),
     (
         "kvstore-raft",
-        "storage wire secrets command-line resp-server commands scripting raft raft-log attestation replica percolator proto",
+        "storage resp secrets command-line resp-server commands scripting raft raft-log attestation replica percolator proto",
     ),
     (
         "raft-sim",
-        "storage wire commands scripting raft raft-log replica history simulation",
+        "storage resp commands scripting raft raft-log replica history simulation",
     ),
     ("raft-model", "raft"),
     (
         "kvs-admin",
-        "storage storage-tikv wire secrets command-line commands kvstore-raft",
+        "storage storage-tikv resp secrets command-line commands kvstore-raft",
     ),
     ("gadgets", ""),
     ("bn254", ""),
@@ -64,17 +64,14 @@ const TABLE: &[(&str, &str)] = &[
     ("circom", "proof program"),
     ("circuit-audit", "proof"),
     ("noir", "gadgets proof program circuit-audit"),
-    ("zk-store", "storage gadgets"),
+    ("merkle-store", "storage gadgets"),
     ("smart-contracts", "gadgets proof"),
+    ("testkit", "storage circuit-audit proof smart-contracts"),
     (
-        "statement-suite",
-        "storage circuit-audit proof smart-contracts",
-    ),
-    (
-        "devnet",
+        "application",
         "storage storage-tikv secrets command-line program proof smart-contracts",
     ),
-    ("pages", "secrets command-line"),
+    ("web", "secrets command-line"),
     ("mixer", APPLICATION),
     ("token-transfer", APPLICATION),
     ("merkle-proof", APPLICATION),
@@ -84,29 +81,29 @@ const TABLE: &[(&str, &str)] = &[
     ("rollup", APPLICATION),
     (
         "light-client",
-        "wire secrets attestation command-line smart-contracts devnet",
+        "resp secrets attestation command-line smart-contracts application",
     ),
     ("browser", "gadgets ptau proof login vote"),
     (
         "zk-prove",
-        "storage storage-tikv secrets command-line zk-store gadgets circuit-audit circom noir program ptau proof smart-contracts statement-suite devnet pages mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
+        "storage storage-tikv secrets command-line merkle-store gadgets circuit-audit circom noir program ptau proof smart-contracts testkit application web mixer token-transfer merkle-proof password-verifier login vote rollup light-client",
     ),
     (
         "bench",
-        "storage wire test-support gadgets circom proof mixer",
+        "storage resp test-support gadgets circom proof mixer",
     ),
     (
         "cluster-tests",
-        "storage storage-tikv wire commands resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
+        "storage storage-tikv resp commands resp-server command-line kvs-server kvstore-raft proto history test-support zk-prove",
     ),
     ("xtask", "planted-bugs"),
 ];
 
 /// Crates that an application of `zk-prove` may use. An application must not use another application.
-const APPLICATION: &str = "storage command-line zk-store gadgets circom proof statement-suite smart-contracts devnet pages";
+const APPLICATION: &str = "storage command-line merkle-store gadgets circom proof testkit smart-contracts application web";
 
 /// Crates that the tests of any crate may use.
-const FREE_FOR_TESTS: &[&str] = &["storage", "wire", "test-support", "lesson"];
+const FREE_FOR_TESTS: &[&str] = &["storage", "resp", "test-support", "lesson"];
 
 /// The modules of `kvstore-raft` from the bottom up. Each module may import only itself and the modules before it.
 const LAYERS: &[&str] = &["base", "data_dir", "bootstrap", "node", "services"];
@@ -236,9 +233,9 @@ mod tests {
             check([&others[..], &[package("project-4", &[dependency])]].concat())
         };
         assert!(project_4(("storage", None)).is_empty());
-        assert!(project_4(("wire", Some("dev"))).is_empty());
+        assert!(project_4(("resp", Some("dev"))).is_empty());
         for forbidden in [
-            ("wire", None),
+            ("resp", None),
             ("project-3", None),
             ("project-3", Some("dev")),
         ] {

@@ -49,7 +49,7 @@ enum Verb {
     Book,
     /// Compile the contracts with solc into smart-contracts/out (needs Node, and `npm ci` there)
     Sol(sol::Arguments),
-    /// Compile the prover for browsers into zk-projects/browser/package (needs the target wasm32-unknown-unknown)
+    /// Compile the prover for browsers into zk-projects/lib/runtime/browser/package (needs the target wasm32-unknown-unknown)
     Wasm(wasm::Arguments),
 }
 

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use wire::Reply;
+use resp::Reply;
 
 use super::etcd::Etcd;
 use crate::{Error, Result};

@@ -6,8 +6,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use resp::{Client, Reply};
 use secrets::Secret;
-use wire::{Client, Reply};
 
 use crate::failure::Failure;
 

@@ -15,13 +15,13 @@ use std::time::Duration;
 
 use certificates::Authority;
 use kvstore_raft::{Access, Config, RunError, TlsFiles};
+use resp::Reply;
 use serde_json::Value;
 use tempfile::TempDir;
 use test_support::{ask, call, connect, free_addrs, initial_token, stderr, stdout, until};
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
-use wire::Reply;
 
 use support::assert_code;
 

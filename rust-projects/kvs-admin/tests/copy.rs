@@ -4,11 +4,11 @@ use std::net::SocketAddr;
 use std::process::{Command, Output, Stdio};
 
 use commands::keyspace;
+use resp::Reply;
 use storage::kvs::{LogEngine, Options};
 use storage::{Batch, Engine, Reader, SledEngine, SyncPolicy};
 use storage_tikv::TikvEngine;
 use test_support::{FakeClock, ask, free_addrs, skip, stderr, stdout, until};
-use wire::Reply;
 
 #[derive(clap::Parser)]
 struct Node {

@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::net::TcpStream;
 use std::time::Duration;
 
-use wire::{Client, Reply};
+use resp::{Client, Reply};
 
 /// Time limit for connecting to the server, and for each read and write.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -21,7 +21,7 @@ pub enum ClientError {
         /// Address of the server.
         addr: SocketAddr,
         /// The connection error.
-        source: wire::ClientError,
+        source: resp::ClientError,
     },
     /// The server refused the request with this message.
     #[error("the server refused the request: {0}")]

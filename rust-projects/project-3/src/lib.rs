@@ -20,8 +20,8 @@
 //!
 //! ```text
 //!   kvs-client-3 get k                                     kvs-server-3
-//!     KvsClient ---- *2 $3 GET $1 k ----> wire::Connection --> plain::Request --> KvsEngine
-//!               <--- $1 v --------------- wire::Reply      <------------------- Some("v")
+//!     KvsClient ---- *2 $3 GET $1 k ----> resp::Connection --> plain::Request --> KvsEngine
+//!               <--- $1 v --------------- resp::Reply      <------------------- Some("v")
 //! ```
 
 pub mod client;

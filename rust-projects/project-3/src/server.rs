@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use commands::plain::Request;
+use resp::{Connection, ConnectionError, Limits, Reply};
 use tracing::warn;
-use wire::{Connection, ConnectionError, Limits, Reply};
 
 use crate::{KvsEngine, KvsError, Result};
 

@@ -8,7 +8,7 @@ use std::thread;
 use std::time::Duration;
 
 use project_3::{KvStore, Server};
-use wire::{Client, Reply};
+use resp::{Client, Reply};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 

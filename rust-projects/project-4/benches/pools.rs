@@ -13,10 +13,10 @@ use criterion::{BenchmarkId, Criterion, criterion_group, criterion_main};
 use project_4::engine::Store;
 use project_4::thread_pool::{NaiveThreadPool, RayonThreadPool, SharedQueueThreadPool};
 use project_4::{KvsEngine, Server, ThreadPool};
+use resp::Client;
 use storage::kvs::{LogEngine, Options};
 use storage::{SledEngine, SyncPolicy};
 use tempfile::TempDir;
-use wire::Client;
 
 const THREADS: [u32; 3] = [1, 2, 4];
 const CLIENT_THREADS: usize = 4;

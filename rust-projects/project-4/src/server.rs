@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use commands::plain::Request;
+use resp::{Connection, ConnectionError, Limits, Reply};
 use tracing::{debug, warn};
-use wire::{Connection, ConnectionError, Limits, Reply};
 
 use crate::{KvsEngine, KvsError, Result, ThreadPool};
 

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 
 use project_4::thread_pool::{NaiveThreadPool, RayonThreadPool, SharedQueueThreadPool};
 use project_4::{KvsEngine, KvsError, Result, Server, StopHandle, ThreadPool};
-use wire::{Client, Reply};
+use resp::{Client, Reply};
 
 const PATIENCE: Duration = Duration::from_secs(30);
 const MAX_CONNECTIONS: usize = 6;

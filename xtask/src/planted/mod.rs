@@ -30,7 +30,7 @@ use crate::metadata::Metadata;
 use crate::run::{Error, doing, read, report, root};
 
 /// The file with the macro `statement_tests!`, which defines the tests of every statement.
-const STATEMENT_TESTS: &str = "zk-projects/statement-suite/src/lib.rs";
+const STATEMENT_TESTS: &str = "zk-projects/lib/runtime/testkit/src/lib.rs";
 
 /// Options of `cargo xtask planted`.
 #[derive(clap::Args)]

@@ -4,11 +4,11 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, Bytes};
-use attestation::{Committee, quorum};
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
 };
+use attestation::{Committee, quorum};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use secrets::Secret;
 use serde::Serialize;
 use smart_contracts::abi::LightClient as Contract;

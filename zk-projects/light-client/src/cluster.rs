@@ -4,10 +4,10 @@ use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
+use application::{Error, Result};
 use attestation::{Claim, CommitteeStatus, Handover, Signature};
-use devnet::{Error, Result};
+use resp::{Client, Reply};
 use secrets::Secret;
-use wire::{Client, Reply};
 
 /// Longer than the time after which a node gives up a request.
 const TIMEOUT: Duration = Duration::from_secs(12);

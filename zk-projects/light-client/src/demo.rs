@@ -7,10 +7,10 @@ use std::time::{Duration, Instant};
 use std::{env, thread};
 
 use alloy_primitives::B256;
+use application::{DemoReport, Devnet, Error, OPERATOR, Result, find_program, write_secret};
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use attestation::{Handover, SigningKey};
-use devnet::{DemoReport, Devnet, Error, OPERATOR, Result, find_program, write_secret};
 use smart_contracts::abi::LightClient::storeCall;
 
 use crate::calls;

@@ -15,8 +15,8 @@ use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use gadgets::merkle::Tree;
 use gadgets::nullifier;
+use merkle_store::{NullifierSet, StoreError, Transaction, TreeStore};
 use storage::Engine;
-use zk_store::{NullifierSet, StoreError, Transaction, TreeStore};
 
 use crate::history;
 use crate::statement::{Private, Public, PublicValue, TREE, ValuePath, leaf_of_value};

@@ -4,14 +4,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, Bytes, U256};
+use application::{
+    Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
+    Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, milliseconds, read_secret,
+};
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
 use clap::builder::NonEmptyStringValueParser;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
-use devnet::{
-    Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
-    Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, milliseconds, read_secret,
-};
 use gadgets::context::keccak;
 use gadgets::merkle::Tree;
 use serde::Serialize;
@@ -329,7 +329,7 @@ impl<'w> GroupContract<'w> {
 /// Creates an identity, and saves its secret in a new file of mode 0600.
 fn new_member(path: &Path) -> Result<NewMember> {
     let member = Identity::random(&mut OsRng);
-    devnet::write_secret(path, &member.to_text())?;
+    application::write_secret(path, &member.to_text())?;
     Ok(NewMember {
         leaf: member.leaf().to_string(),
     })
@@ -337,7 +337,7 @@ fn new_member(path: &Path) -> Result<NewMember> {
 
 /// Reads the leaves in a file.
 fn leaves_of(path: &Path) -> Result<Vec<Fr>> {
-    proof::field_text::parse_lines(&devnet::read(path)?).map_err(Error::file(path))
+    proof::field_text::parse_lines(&application::read(path)?).map_err(Error::file(path))
 }
 
 /// Creates a group of ten members, and sends a message from one of them. The contract must refuse two attacks: a second message on the same

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 use ark_bn254::Fr;
 use gadgets::encoding::{number_bytes, read_number};
+use merkle_store::StoreError;
 use storage::{Direction, Engine, KeyRange};
-use zk_store::StoreError;
 
 /// Maximum number of leaves in one record, which then stays within the limits of every storage engine.
 const PIECE: usize = 1 << 12;

@@ -7,8 +7,8 @@
 //! Limits: notes and withdrawals are not stored. The contract's events show whether a note is spent.
 
 use ark_bn254::Fr;
+use merkle_store::{StoreError, TreeStore};
 use storage::Engine;
-use zk_store::{StoreError, TreeStore};
 
 use crate::note::Note;
 use crate::statement::{ExtData, Private, Public, TREE};

@@ -4,14 +4,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
-use ark_bn254::Fr;
-use ark_std::rand::rngs::OsRng;
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
     Report, Result, SMALL_ANONYMITY_SET, StoreArgs, TimedProof, Unechoed, milliseconds,
     parse_address, read_secret,
 };
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use proof::files::json;
 use proof::verify::Proof;
 use serde::Serialize;
@@ -246,7 +246,7 @@ impl<'w> Pool<'w> {
     fn deposit(&mut self, note_file: &Path) -> Result<Deposited> {
         let chain_id = self.devnet.chain().chain_id();
         let note = Note::random(chain_id, self.address.into_array(), &mut OsRng);
-        devnet::write_secret(note_file, &note.to_text())?;
+        application::write_secret(note_file, &note.to_text())?;
         let call = contract::depositCall {
             commitment: word(note.commitment()),
         };
@@ -313,10 +313,10 @@ impl<'w> Pool<'w> {
     fn read_proof(&self, directory: &Path, payment: &Payment) -> Result<(Proof, Public)> {
         let path = directory.join("proof.json");
         let proof =
-            json::read_proof(devnet::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
+            json::read_proof(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
         let path = directory.join("public.json");
         let inputs =
-            json::read_public(devnet::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
+            json::read_public(application::read(&path)?.as_bytes()).map_err(Error::file(&path))?;
         let [root, nullifier_hash, context] = inputs[..] else {
             return Err(Error::file(&path)(
                 "expected the 3 public inputs of the statement `mixer`",

@@ -5,13 +5,13 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, B256, U256};
-use ark_std::rand::rngs::OsRng;
-use clap::builder::NonEmptyStringValueParser;
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, Error, LoadedProver, OPERATOR, Report,
     Result, StoreArgs, TimedProof, ask_secret, milliseconds, read_secret, read_secret_text,
 };
+use ark_std::rand::rngs::OsRng;
+use clap::builder::NonEmptyStringValueParser;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::{abi_encode_address, keccak};
 use serde::Serialize;
 use smart_contracts::abi::Registry as contract;
@@ -381,7 +381,7 @@ impl<'w> Service<'w> {
 /// Creates a key file of mode 0600. The file must not exist.
 fn new_key_file(path: &Path) -> Result<KeyFile> {
     let key = KeyFile::random(&mut OsRng);
-    devnet::write_secret(path, &key.to_text())?;
+    application::write_secret(path, &key.to_text())?;
     Ok(key)
 }
 
@@ -413,7 +413,7 @@ fn demo(devnet: &mut Devnet, directory: &Path) -> Result<DemoReport> {
 
 #[cfg(test)]
 mod tests {
-    use statement_suite::LimitedEngine;
+    use testkit::LimitedEngine;
 
     use super::*;
 

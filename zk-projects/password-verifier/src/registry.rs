@@ -17,10 +17,10 @@
 use ark_bn254::Fr;
 use gadgets::context::Word;
 use gadgets::encoding::{number_bytes, read_number};
+use merkle_store::{StoreError, claim};
 use proof::statement::Statement;
 use proof::verify::{Proof, Verifier, VerifyError};
 use storage::{Direction, Engine, KeyRange};
-use zk_store::{StoreError, claim};
 
 use crate::client::{Cost, MIN_SALT_BYTES, Registration};
 use crate::statement::{Action, Challenge, Login, Public, user_word};

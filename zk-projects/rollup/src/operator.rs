@@ -15,8 +15,8 @@ use std::time::{Duration, Instant};
 use ark_bn254::Fr;
 use gadgets::babyjubjub::eddsa::Signature;
 use gadgets::encoding::{number_bytes, read_number};
+use merkle_store::Transaction;
 use storage::{Batch, Direction, Engine, KeyRange};
-use zk_store::Transaction;
 
 use crate::ledger::{Ledger, MissingData};
 use crate::operation::{Operation, Order, Transfer};

@@ -7,13 +7,13 @@ use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
 use alloy_primitives::{Address, Bytes, U256, hex};
-use ark_bn254::Fr;
-use ark_std::rand::rngs::OsRng;
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
     Report, Result, TimedProof, Unechoed, milliseconds, parse_address, read_secret_text,
 };
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use gadgets::context::keccak;
 use gadgets::encoding::{decode_checksummed, encode_checksummed};
 use gadgets::merkle::Tree;
@@ -463,7 +463,7 @@ impl<'w> Account<'w> {
 fn read_seed(path: &Path, create: bool) -> Result<Zeroizing<[u8; 32]>> {
     if create && !path.exists() {
         let seed = Keys::random_seed(&mut OsRng);
-        devnet::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
+        application::write_secret(path, &encode_checksummed(SEED_PREFIX, &*seed))?;
     }
     let text = read_secret_text(path)?;
     if create && path.is_file() {

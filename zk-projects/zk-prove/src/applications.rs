@@ -2,9 +2,9 @@
 
 use std::sync::OnceLock;
 
+use application::{Application, CheckedKeyCache};
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
-use devnet::{Application, CheckedKeyCache};
 
 use crate::commands::Outcome;
 use crate::error::CliError;
@@ -71,7 +71,7 @@ impl ApplicationCommand {
         let report = application.run(&self.arguments, checked_keys)?;
         let text = output.choose(&report.text, &report.json);
         output::text(text).map_err(|error| match report.took_effect {
-            true => devnet::Error::took_effect(error).into(),
+            true => application::Error::took_effect(error).into(),
             false => error,
         })
     }

@@ -81,7 +81,7 @@ pub(crate) enum Command {
     #[command(
         after_help = "Example:\n  zk-prove browser    # then open http://prover.localhost:8003, and choose a .zkey, a .wasm and input.json"
     )]
-    Browser(pages::ListenArgs),
+    Browser(web::ListenArgs),
     /// Prove programs in the language Noir
     #[command(subcommand, after_help = noir::EXAMPLES)]
     Noir(noir::Noir),

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::path::Path;
 
-use devnet::{CheckedKeyCache, DemoReport, Devnet};
+use application::{CheckedKeyCache, DemoReport, Devnet};
 use serde::Serialize;
 
 use crate::applications::{self, Entry};

@@ -81,7 +81,7 @@ pub(crate) enum CliError {
     #[error(transparent)]
     Solidity(#[from] ExportError),
     #[error("{0}")]
-    Application(devnet::Error),
+    Application(application::Error),
     #[error("the new proof does not verify: {0}")]
     Verify(#[from] VerifyError),
     #[error("the beacon's value is not an even number of hexadecimal digits")]
@@ -95,8 +95,8 @@ pub(crate) enum CliError {
     Output(io::Error),
 }
 
-impl From<devnet::Error> for CliError {
-    fn from(error: devnet::Error) -> Self {
+impl From<application::Error> for CliError {
+    fn from(error: application::Error) -> Self {
         Self::Application(error)
     }
 }
@@ -120,7 +120,7 @@ impl CliError {
 
     /// Returns whether the command's transaction is on the chain, although the command failed.
     pub(crate) fn took_effect(&self) -> bool {
-        matches!(self, Self::Application(error) if error.kind() == devnet::ErrorKind::TookEffect)
+        matches!(self, Self::Application(error) if error.kind() == application::ErrorKind::TookEffect)
     }
 
     /// Returns whether the user entered an invalid command line.

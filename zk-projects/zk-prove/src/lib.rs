@@ -15,7 +15,7 @@
 //! ```text
 //!   args: command line      commands: one module for each group       statements: what can be proved, by name
 //!   output: text or JSON    paths: files                              error: errors with their remedies
-//!   applications: the list of applications, which run on the crate `devnet`     demo: all of them
+//!   applications: the list of applications, which run on the crate `application`     demo: all of them
 //!   formats: the files of circom and snarkjs
 //!   outside: proof systems that are separate programs                 compare: the costs of all proof systems
 //! ```

@@ -27,7 +27,7 @@ pub(crate) fn workspace(command: &str) -> &'static str {
 
 /// Returns the path of the program for `zk-prove COMMAND`.
 pub(crate) fn find(command: &'static str) -> Result<PathBuf, CliError> {
-    devnet::find_program(&format!("zk-prove-{command}")).ok_or(CliError::NotBuilt(command))
+    application::find_program(&format!("zk-prove-{command}")).ok_or(CliError::NotBuilt(command))
 }
 
 /// Replaces this process with the program for `zk-prove COMMAND`. Returns only if that fails.

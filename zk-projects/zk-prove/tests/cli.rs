@@ -391,7 +391,11 @@ fn second_witness_of_the_audit_gives_an_accepted_proof() {
     );
     assert_eq!(mode(&at.join("second.wtns")), 0o600);
 
-    fs::copy("../lib/ptau/tests/golden/final.ptau", at.join("final.ptau")).unwrap();
+    fs::copy(
+        "../lib/core/ptau/tests/golden/final.ptau",
+        at.join("final.ptau"),
+    )
+    .unwrap();
     done(at, "zkey new root.r1cs final.ptau first.zkey");
     done(at, "zkey contribute first.zkey root.zkey --name one");
     fs::write(

@@ -14,9 +14,9 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use commands::Database;
 use commands::pairs::Pair;
+use resp::Reply;
 use secrets::Secret;
 use serde::{Deserialize, Serialize};
-use wire::Reply;
 
 use crate::failure::Failure;
 use crate::progress::Line;

@@ -11,12 +11,12 @@ use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::pairs::Pair;
 use commands::{Command, Context, Database, LocalState, Overlay, keyspace};
+use resp::{Client, Reply};
 use secrets::Secret;
 use storage::file::RealFs;
 use storage::kvs::{self, LogEngine};
 use storage::{Batch, Direction, Engine, EngineKind, Identity, KeyRange, Limits, Op, Reader};
 use storage_tikv::{Location, TikvEngine, Timestamp, View};
-use wire::{Client, Reply};
 
 use super::sled::SledDirectory;
 use super::{BATCH_BYTES, Position};

@@ -10,8 +10,8 @@ use std::os::unix::ffi::OsStringExt;
 use std::time::Duration;
 
 use bytes::Bytes;
+use resp::{Client, Reply};
 use secrets::{Secret, SecretError};
-use wire::{Client, Reply};
 
 pub use args::{Action, Args};
 
@@ -26,7 +26,7 @@ pub enum Failure {
     KeyNotFound,
     /// The connection failed.
     #[error("{0}; the server may have carried out the request")]
-    Connection(#[from] wire::ClientError),
+    Connection(#[from] resp::ClientError),
     /// The password file can't be used.
     #[error("--password-file: {0}")]
     Password(#[from] SecretError),

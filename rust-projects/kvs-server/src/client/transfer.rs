@@ -13,7 +13,7 @@ use bytes::Bytes;
 use commands::Database;
 use commands::pairs::Pair;
 use indicatif::{ProgressBar, ProgressStyle};
-use wire::Reply;
+use resp::Reply;
 
 use super::{Cursor, Failure, Server, checked, print, unexpected};
 
@@ -221,7 +221,7 @@ impl<'a> Import<'a> {
         }
     }
 
-    fn cut(&self, error: &wire::ClientError) -> Failure {
+    fn cut(&self, error: &resp::ClientError) -> Failure {
         let stored = stored(self.stored);
         Failure::Other(format!(
             "{error}; {stored}; importing the file again is safe"
@@ -229,7 +229,7 @@ impl<'a> Import<'a> {
     }
 }
 
-fn select(server: &mut Server, database: Database) -> Result<Reply, wire::ClientError> {
+fn select(server: &mut Server, database: Database) -> Result<Reply, resp::ClientError> {
     server.call(&[b"SELECT", database.to_string().as_bytes()])
 }
 

@@ -6,9 +6,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::UNIX_EPOCH;
 
+use resp::Reply;
 use storage::file::{FileSystem, RealFs};
 use storage::{Checkpoint, Error, Identity, Result};
-use wire::Reply;
 
 const DIR_NAME: &str = "bgsave";
 /// The directory of a backup that is not complete yet.

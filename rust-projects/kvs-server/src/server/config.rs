@@ -243,11 +243,11 @@ impl Config {
             connection_bytes: resp_server::CONNECTION_BYTES,
             idle_timeout: self.idle_timeout,
             password: self.password.clone(),
-            limits: wire::Limits {
+            limits: resp::Limits {
                 // The limit also applies to names of commands, keys and options, so it must not be too small for them.
                 max_arg_bytes: self.max_value_bytes.max(64 << 10),
                 max_request_bytes: self.max_message_bytes(),
-                ..wire::Limits::default()
+                ..resp::Limits::default()
             },
             options: self.clients,
         }

@@ -14,10 +14,10 @@ use commands::{
     Context, Decision, LocalState, Scripts, ServerInfo, Session, SessionContext, WatchTable,
     keyspace,
 };
+use resp::{Protocol, Reply};
 use resp_server::prometheus::Counter;
 use scripting::Interpreter;
 use storage::{Batch, Durability, Limits, Op, Seq};
-use wire::{Protocol, Reply};
 
 use super::EXPIRE_SLICE;
 use super::clock::{Clock, ClockUpdater};

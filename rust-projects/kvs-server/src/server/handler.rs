@@ -5,10 +5,10 @@ use std::time::{Duration, Instant};
 
 use commands::Session;
 use commands::keyspace::PREFETCH_KEYS;
+use resp::{Reply, Request};
 use resp_server::overload::{LATE_BURST_TIME, MAX_WAIT, SLOW_BURST};
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::Seq;
-use wire::{Reply, Request};
 
 use super::Shared;
 use super::decider::AfterReply;

@@ -60,7 +60,7 @@ impl ServerInfo for ServerHost {
         &*self.clients
     }
 
-    fn start_backup(&self) -> wire::Reply {
+    fn start_backup(&self) -> resp::Reply {
         self.backups.start()
     }
 

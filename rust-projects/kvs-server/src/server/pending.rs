@@ -18,8 +18,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use bytes::Bytes;
 use commands::keyspace::op_bytes;
 use commands::{Connections, ServerInfo};
+use resp::{Protocol, Reply};
 use storage::{Batch, Direction, Durability, Entries, Error, KeyRange, Keys, Reader, Result};
-use wire::{Protocol, Reply};
 
 /// Number of pending changes at which they are submitted. Larger batches are not cheaper per command.
 const MAX_OPS: usize = 128;

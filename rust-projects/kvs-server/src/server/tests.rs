@@ -8,11 +8,11 @@ use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
 use clap::Parser;
+use resp::{Client, Reply};
 use storage::file::fault::{Fault, FaultFs, Operation};
 use storage::kvs::{LogEngine, Options};
 use storage::{Durability, SyncPolicy};
 use tokio::sync::{mpsc, oneshot};
-use wire::{Client, Reply};
 
 use super::*;
 

@@ -21,10 +21,10 @@ use replica::{
     Answer, Changes, MachineError, Order, PeerMessage, ReceivedSnapshot, Request, Snapshot,
     StateEngine,
 };
+use resp::Reply;
 use resp_server::{Client, Memory, coarse_time};
 use storage::file::{FileSystem, RealFs};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
-use wire::Reply;
 
 use super::keep_alive::Arrivals;
 use super::slow_disk::DiskSpeeds;

@@ -18,13 +18,13 @@ use commands::{
 };
 use raft::Refused;
 use replica::{Answer, Request};
+use resp::{Limits, Protocol, Reply};
 use resp_server::overload::{MAX_WAIT, Queue, SLOW_BURST};
 use resp_server::{
     Client, ClientOptions, Clients, Event, Handler, Memory, Next, REDIS_VERSION, Requests, Turns,
     coarse_time,
 };
 use tokio::net::TcpListener;
-use wire::{Limits, Protocol, Reply};
 
 use crate::base::access::Guard;
 use crate::base::handshake::handshake;
@@ -123,7 +123,7 @@ struct ClientHandler {
     /// Each step with the protocol for its replies; `None` if the client wants no replies.
     steps: VecDeque<(Option<Protocol>, Step)>,
     /// A request that is planned after `steps`, because its reply must show their effects.
-    postponed: Option<wire::Request>,
+    postponed: Option<resp::Request>,
     /// The database in which all of `steps` start.
     database: Database,
     /// The ids of the client's watches. `None` if a WATCH has failed, so that the next transaction must be aborted.

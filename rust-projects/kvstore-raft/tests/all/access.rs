@@ -10,12 +10,12 @@ use kvstore_raft::{Credentials, Operator, Token};
 use proto::admin::admin_client::AdminClient;
 use proto::peer::peer_client::PeerClient;
 use proto::tikv::pdpb::{GetMembersRequest, pd_client::PdClient};
+use resp::Reply;
 use test_support::{
     Place, Process, call, connect, http_get, is_installed, private_file, skip, until,
 };
 use tonic::Code;
 use tonic::transport::{Channel, Endpoint};
-use wire::Reply;
 
 use crate::support::place;
 

@@ -6,11 +6,11 @@ use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use resp::{Client, Reply};
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, ClientConnection, HandshakeKind, RootCertStore, StreamOwned};
 use test_support::{DEADLINE, Place, Process, private_file, skip, until};
-use wire::{Client, Reply};
 
 use crate::support::certificates::{Authority, Files};
 use crate::support::place;

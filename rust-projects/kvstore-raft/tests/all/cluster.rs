@@ -2,11 +2,11 @@
 
 use std::net::{TcpListener, TcpStream};
 
+use resp::{Client, Reply};
 use test_support::{
     FakeClock, LibraryTests, Place, Process, call, connect, info_number, leader, private_file,
     skip, until,
 };
-use wire::{Client, Reply};
 
 use crate::support::place;
 

@@ -5,8 +5,8 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 
 use proto::tikv::pdpb::{UpdateServiceGcSafePointRequest, pd_client::PdClient};
+use resp::Reply;
 use test_support::{Process, check_client_memory_budget, http_get, leader, memory_bytes, until};
-use wire::Reply;
 
 use crate::support::place;
 
@@ -105,7 +105,7 @@ fn memory_budget_limits_the_reply_to_a_read() {
     place.ask(1, &["SET", "k", &"x".repeat(1 << 20)]);
     let mut client = test_support::connect(place.port(1));
     let reply = test_support::call(&mut client, &[&["MGET"][..], &["k"; 20]].concat());
-    assert!(matches!(reply, wire::Reply::Error(text) if text.contains("reply")));
+    assert!(matches!(reply, resp::Reply::Error(text) if text.contains("reply")));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! The log format of a node.
 
+use resp::Reply;
 use serde_json::Value;
-use wire::Reply;
 
 use crate::support::place;
 

@@ -9,8 +9,8 @@ use std::os::unix::fs::PermissionsExt;
 use kvstore_raft::messages::StatusReply;
 use kvstore_raft::messages::order_request::Order;
 use kvstore_raft::{AdminError, Credentials, Operator, Token};
+use resp::Reply;
 use test_support::{Place, Process, leader, private_file, until};
-use wire::Reply;
 
 use crate::support::place;
 

@@ -6,8 +6,8 @@ use std::time::Duration;
 use proto::tikv::kvrpcpb::{Context, RawGetRequest, RawPutRequest};
 use proto::tikv::pdpb::{GetMembersRequest, GetRegionRequest, TsoRequest, pd_client::PdClient};
 use proto::tikv::tikvpb::tikv_client::TikvClient;
+use resp::{ClientError, Reply};
 use test_support::{DEADLINE, Process, call, connect, is_installed, leader, until};
-use wire::{ClientError, Reply};
 
 use crate::support::place;
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use resp::Reply;
 use test_support::{Place, Process, SmallDisk, call, connect, leader, memory_bytes, until};
-use wire::Reply;
 
 use crate::support::place;
 

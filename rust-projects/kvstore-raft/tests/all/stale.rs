@@ -1,7 +1,7 @@
 //! READONLY: a node without a majority still answers reads from its own state, for clients that asked for this.
 
+use resp::Reply;
 use test_support::{call, connect, leader, until};
-use wire::Reply;
 
 use crate::support::place;
 

@@ -5,9 +5,9 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use kvstore_raft::{AdminError, Credentials, Operator, TlsFiles, Token};
+use resp::Reply;
 use test_support::{Place, Process, leader, private_file, skip, until};
 use tokio::runtime::Runtime;
-use wire::Reply;
 
 use crate::support::certificates::{Authority, Files};
 use crate::support::place;

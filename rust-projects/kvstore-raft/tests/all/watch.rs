@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 
+use resp::Reply;
 use test_support::{
     Place, Process, ask, call, client_commands, connect, http_get, leader, monitoring,
     private_file, until,
 };
-use wire::Reply;
 
 use crate::support::place;
 

@@ -1,10 +1,10 @@
 //! The demo: Ann logs in at two services and at a contract. Then several attacks fail.
 
 use alloy_primitives::{Address as Account, U256};
+use application::{DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
-use devnet::{DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
 use gadgets::merkle::Tree;
 use smart_contracts::abi::Pass;
 use smart_contracts::contracts::PASS;

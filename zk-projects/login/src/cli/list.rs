@@ -5,8 +5,8 @@
 use std::fmt;
 
 use alloy_primitives::{Address, U256};
+use application::{Devnet, DevnetReader, Error, OPERATOR, Result};
 use ark_bn254::Fr;
-use devnet::{Devnet, DevnetReader, Error, OPERATOR, Result};
 use serde::Serialize;
 use smart_contracts::abi::Roots;
 use smart_contracts::chain::{CallError, Chain};
@@ -126,7 +126,7 @@ pub(super) fn is_valid_root(chain: &Chain, root: Fr) -> Result<bool> {
 /// Like [`is_valid_root`], for a service whose clock shows `now`. A chain that is ahead of the clock stands still, so a replaced root would
 /// not expire. Then only the current root counts.
 pub(super) fn is_valid_root_at(chain: &Chain, candidate: Fr, now: u64) -> Result<bool> {
-    match devnet::is_ahead(chain, now) {
+    match application::is_ahead(chain, now) {
         true => Ok(candidate == root(chain)?),
         false => is_valid_root(chain, candidate),
     }
@@ -170,7 +170,7 @@ mod tests {
             },
         );
         let arguments = (OPERATOR, word(old), U256::from(GRACE));
-        let contract = statement_suite::contract::create(&mut chain, ROOTS, &arguments);
+        let contract = testkit::contract::create(&mut chain, ROOTS, &arguments);
         chain.set_name(NAME, contract);
         let replace = Roots::setRootCall { root_: word(new) };
         chain

@@ -8,15 +8,15 @@ mod wallet_site;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
-use ark_std::rand::rngs::OsRng;
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
     SMALL_ANONYMITY_SET, Unechoed, read_secret, write_secret,
 };
-use pages::ListenArgs;
+use ark_std::rand::rngs::OsRng;
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use serde::Serialize;
 use storage::{Engine, Reader};
+use web::ListenArgs;
 
 use crate::Credential;
 use crate::day::Day;
@@ -211,7 +211,7 @@ impl Attributes {
     /// Returns the enrolment of the wallet in a file. Creates the wallet if the file does not exist.
     fn open_wallet(self, path: &Path) -> Result<Enrolment> {
         if !path.try_exists().map_err(Error::file(path))? {
-            if Some(self.born) > Day::of_timestamp(devnet::now()) {
+            if Some(self.born) > Day::of_timestamp(application::now()) {
                 return Err(Error::new("the date of birth is in the future"));
             }
             let wallet = Wallet::random(self.born, self.region, &mut OsRng);
@@ -294,7 +294,7 @@ fn answer(
     }
     // Check the history first. Otherwise the time of a refusal would show whether the holder meets the new conditions.
     let (list, root) = list::read(&devnet.reader())?;
-    let prepared = wallet.prepare(service, request, (&list, root), devnet::now())?;
+    let prepared = wallet.prepare(service, request, (&list, root), application::now())?;
     let (pseudonym, policy) = (prepared.public.pseudonym, request.policy.to_string());
     store.put(history.key().as_bytes(), disclosure.entry.as_bytes())?;
     let prover = devnet.load_prover::<Credential>()?;

@@ -11,14 +11,14 @@
 //! Browsers send fragments to no server, so requests and answers appear in no log.
 
 use alloy_primitives::hex;
+use application::{DevnetReader, Error, Report, Result, now};
 use ark_bn254::Fr;
 use ark_std::rand::Rng;
 use ark_std::rand::rngs::OsRng;
 use command_line::print_to_stderr;
-use devnet::{DevnetReader, Error, Report, Result, now};
 use gadgets::context::keccak;
-use pages::header::{COOKIE, HeaderName, LOCATION, SET_COOKIE};
-use pages::{
+use web::header::{COOKIE, HeaderName, LOCATION, SET_COOKIE};
+use web::{
     CSS, HTML, JAVASCRIPT, ListenArgs, Method, Origin, Request, Response, StatusCode, TEXT, escape,
     fill, respond, with_header, with_status,
 };
@@ -104,9 +104,9 @@ impl ServiceSite {
                 }
                 self.with_cookie(SESSION, &[], redirect("/login"))
             }
-            (&Method::GET, "/login/style.css") => respond(CSS, pages::STYLE),
+            (&Method::GET, "/login/style.css") => respond(CSS, web::STYLE),
             (&Method::GET, "/login/service.js") => respond(JAVASCRIPT, include_str!("service.js")),
-            _ => pages::not_found(),
+            _ => web::not_found(),
         }
     }
 

@@ -2,11 +2,11 @@
 
 use std::sync::{Mutex, PoisonError};
 
+use application::{DevnetReader, Error, Report, Result};
 use command_line::print_to_stderr;
-use devnet::{DevnetReader, Error, Report, Result};
 use gadgets::encoding::number_bytes;
-use pages::header::CACHE_CONTROL;
-use pages::{
+use web::header::CACHE_CONTROL;
+use web::{
     BINARY, HTML, JAVASCRIPT, ListenArgs, Origin, Request, Response, StatusCode, TEXT, fill,
     respond, with_header, with_status,
 };
@@ -44,7 +44,7 @@ pub(super) fn serve(devnet: DevnetReader, listen: &ListenArgs) -> Result<Report>
             "/wallet.js" => respond(JAVASCRIPT, include_str!("wallet.js")),
             "/list" => current_list(&devnet, &cache),
             path if path == key_path => key.clone(),
-            path => pages::shared_file(path),
+            path => web::shared_file(path),
         }
     };
     match server.serve(handle)? {}

@@ -12,9 +12,7 @@ use smart_contracts::abi::{Pass, Roots};
 use smart_contracts::chain::{Block, Chain, assert_reverts};
 use smart_contracts::contracts::{PASS, ROOTS};
 use smart_contracts::words::{number, word};
-use statement_suite::contract::{
-    ALICE, BOB, ContractFixture, NOW_S, assert_gas, create, is_rejected,
-};
+use testkit::contract::{ALICE, BOB, ContractFixture, NOW_S, assert_gas, create, is_rejected};
 
 use crate::protocol::{day, issuer, noon, policy, wallet};
 
@@ -50,8 +48,7 @@ fn answer(service: &Service, now: u64) -> Answer {
             now,
         )
         .unwrap();
-    let proof =
-        statement_suite::prove::<Credential>(FIXTURE.prover(), &prepared.public, &prepared.private);
+    let proof = testkit::prove::<Credential>(FIXTURE.prover(), &prepared.public, &prepared.private);
     prepared.answer(proof).to_string().parse().unwrap()
 }
 

@@ -8,9 +8,9 @@ use login::Credential;
 use login::region::MAX_REGIONS;
 use login::statement::leaf_of;
 use proof::circuit::{constraints, witness};
-use statement_suite::{self as suite, Input};
+use testkit::{self as suite, Input};
 
-statement_suite::statement_tests! {
+testkit::statement_tests! {
     Credential,
     constraints: 4_082,
     digest: "fb3d4cd234037c483126ea05878322f5b175299898bc3fb9c022bf90b8100a90",

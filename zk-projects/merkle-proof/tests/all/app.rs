@@ -7,9 +7,9 @@ use merkle_proof::signal::{number_of, scope_of};
 use merkle_proof::{Group, GroupError, Identity, Membership, PublicMembership};
 use proof::field_text::parse_lines;
 use proof::statement::Statement;
-use statement_suite::LimitedEngine;
 use storage::MemoryEngine;
 use storage::kvs::{LogEngine, Options};
+use testkit::LimitedEngine;
 
 fn member(seed: u64) -> Identity {
     Identity::random(&mut StdRng::seed_from_u64(seed))
@@ -33,7 +33,7 @@ fn group_member_can_send_only_one_message_per_topic() {
     open().add(&[member(3).leaf()]).unwrap();
     // The format of the stored data must not change, because new versions must read existing directories.
     assert_eq!(
-        statement_suite::describe_store(dir.path()),
+        testkit::describe_store(dir.path()),
         "\
 merkle/leaves/known 2
 merkle/leaves/leaves 1
@@ -129,7 +129,7 @@ fn lost_leaves_are_replaced_only_by_the_same_list() {
 #[test]
 fn list_without_a_removed_member_replaces_the_stored_one() {
     let [ann, ben, cy] = [1, 2, 3].map(Fr::from);
-    let engine = statement_suite::LimitedEngine::new(usize::MAX);
+    let engine = testkit::LimitedEngine::new(usize::MAX);
     let before = Group::new(engine.clone()).add(&[ann, ben, cy]).unwrap();
     let root = Group::new(MemoryEngine::new()).add(&[ann, cy]).unwrap();
     let mut group = Group::at_root(engine, root).with_earlier_roots([before]);
@@ -160,7 +160,7 @@ fn zeros_that_the_store_appends_do_not_change_the_next_root() {
     let [ann, ben] = [1, 2].map(|seed| member(seed).leaf());
     let mut honest = Group::new(MemoryEngine::new());
     let (root, engine) = (honest.add(&[ann]).unwrap(), MemoryEngine::new());
-    let stored = zk_store::TreeStore::new("merkle/leaves", merkle_proof::statement::TREE);
+    let stored = merkle_store::TreeStore::new("merkle/leaves", merkle_proof::statement::TREE);
     stored
         .follow(&engine, &[ann, Fr::from(0), Fr::from(0)], root)
         .unwrap();

@@ -15,8 +15,8 @@ use smart_contracts::abi::Verifier::InputNotInField;
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
-use statement_suite::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, create, is_rejected};
 use storage::MemoryEngine;
+use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, create, is_rejected};
 
 static FIXTURE: LazyLock<ContractFixture<Membership>> = LazyLock::new(ContractFixture::create);
 const TOPIC: B256 = B256::repeat_byte(1);

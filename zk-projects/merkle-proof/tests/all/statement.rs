@@ -9,12 +9,12 @@ use merkle_proof::statement::TREE;
 use merkle_proof::{
     Identity, Membership, Private, Public, PublicMembership, PublicValue, ValuePath,
 };
-use statement_suite as suite;
+use testkit as suite;
 
 mod membership {
     use super::*;
 
-    statement_suite::statement_tests! {
+    testkit::statement_tests! {
         Membership,
         constraints: 5_288,
         digest: "28756979964a4f0b6de74702c62485f326c52014463f33c3bf1f03cc7c2f005a",
@@ -25,7 +25,7 @@ mod membership {
 mod public_membership {
     use super::*;
 
-    statement_suite::statement_tests! {
+    testkit::statement_tests! {
         PublicMembership,
         constraints: 5_071,
         digest: "890c819c0228447923b3276109cbb0d5ddf98659e0e1d41b4d1afcbe7aad70ae",

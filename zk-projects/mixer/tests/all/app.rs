@@ -7,9 +7,9 @@ use gadgets::merkle::Tree;
 use mixer::statement::TREE;
 use mixer::{ExtData, Mixer, MixerError, Note, Withdraw};
 use proof::statement::Statement;
-use statement_suite::LimitedEngine;
 use storage::MemoryEngine;
 use storage::kvs::{LogEngine, Options};
+use testkit::LimitedEngine;
 
 const CONTRACT: [u8; 20] = [1; 20];
 
@@ -53,7 +53,7 @@ fn note_parsed_from_text_can_be_withdrawn_after_a_restart() {
     drop(mixer);
     // The format of the stored data must not change, because new versions must read existing directories.
     assert_eq!(
-        statement_suite::describe_store(dir.path()),
+        testkit::describe_store(dir.path()),
         "\
 mixer/deposits/known 2
 mixer/deposits/leaves 1

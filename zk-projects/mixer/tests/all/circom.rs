@@ -16,7 +16,7 @@ use proof::digest::Digest;
 use proof::files::r1cs;
 use proof::r1cs::R1cs;
 use proof::statement::Statement;
-use statement_suite as suite;
+use testkit as suite;
 
 /// Numbers of inputs of the Poseidon hashes in the circuit.
 const INPUTS: [usize; 3] = [1, 2, 4];

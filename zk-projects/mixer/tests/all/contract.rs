@@ -13,10 +13,8 @@ use smart_contracts::abi::Mixer::{
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::{number, word};
-use statement_suite::contract::{
-    ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected,
-};
 use storage::MemoryEngine;
+use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected};
 
 static FIXTURE: LazyLock<ContractFixture<Withdraw>> = LazyLock::new(ContractFixture::create);
 const DENOMINATION: u64 = 1_000_000;

@@ -9,9 +9,9 @@ use gadgets::poseidon::hash;
 use mixer::statement::TREE;
 use mixer::{ExtData, Note, Public, Withdraw};
 use proof::statement::Statement;
-use statement_suite as suite;
+use testkit as suite;
 
-statement_suite::statement_tests! {
+testkit::statement_tests! {
     Withdraw,
     constraints: 3_476,
     digest: "4bcbeb29f194992c18fe12edf529a4879fef78c7ad6b975f59ad186eeb46c91a",

@@ -13,9 +13,7 @@ use smart_contracts::abi::Registry::{
 use smart_contracts::chain::{Block, Chain, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
-use statement_suite::contract::{
-    ALICE, BOB, CHAIN_ID, ContractFixture, NOW_S, create, is_rejected,
-};
+use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, NOW_S, create, is_rejected};
 
 static FIXTURE: LazyLock<ContractFixture<Login>> = LazyLock::new(ContractFixture::create);
 /// Secrets of a test user. Computed once, because Argon2id is slow.

@@ -11,9 +11,9 @@ use password_verifier::{
 };
 use proof::prove::Prover;
 use proof::verify::Proof;
-use statement_suite::LimitedEngine;
 use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
+use testkit::LimitedEngine;
 
 const NOW: u64 = 1_700_000_000;
 const ACTION: [u8; 32] = [1; 32];
@@ -46,7 +46,7 @@ fn prove(prover: &Prover, secrets: &Secrets, challenge: &Challenge) -> Proof {
     let (public, private) = secrets
         .login(secrets.commitment(), &INTENT, challenge)
         .unwrap();
-    statement_suite::prove::<Login>(prover, &public, &private)
+    testkit::prove::<Login>(prover, &public, &private)
 }
 
 fn register_users(registry: &mut Registry<LogEngine>, key: &KeyFile, random: &mut StdRng) {
@@ -70,7 +70,7 @@ fn check_stored_registry(dir: &Path) {
     drop(registry);
     // The format of the stored data must not change, because new versions must read existing directories.
     // The digest differs in each run: the keys of claims end with random bytes.
-    let records = statement_suite::describe_store(dir);
+    let records = testkit::describe_store(dir);
     let expected = "password/login 1\npassword/name 2\npassword/user 2\n";
     assert!(records.starts_with(expected), "{records}");
 }
@@ -79,7 +79,7 @@ fn check_stored_registry(dir: &Path) {
 #[test]
 fn login_proof_is_accepted_once_and_only_for_its_challenge() {
     let random = &mut StdRng::seed_from_u64(1);
-    let prover = statement_suite::prover::<Login>();
+    let prover = testkit::prover::<Login>();
     let verifier = prover.verifier();
     let dir = tempfile::tempdir().unwrap();
     let engine = || LogEngine::open(dir.path(), Options::small()).unwrap();
@@ -142,7 +142,7 @@ fn two_servers_with_one_store_accept_a_name_and_a_proof_once() {
     let outcome = server().register("ann", &registration);
     assert!(matches!(outcome, Err(LoginError::Taken)), "{outcome:?}");
 
-    let prover = statement_suite::prover::<Login>();
+    let prover = testkit::prover::<Login>();
     let challenge = server().challenge("ann", ACTION, SESSION, NOW).unwrap();
     let proof = prove(
         &prover,

@@ -3,9 +3,9 @@
 use ark_bn254::Fr;
 use password_verifier::{Action, Challenge, Login, Private, user_word};
 use proof::statement::Statement;
-use statement_suite as suite;
+use testkit as suite;
 
-statement_suite::statement_tests! {
+testkit::statement_tests! {
     Login,
     constraints: 263,
     digest: "db5f052bce8cab6aade144e437e295c3219ef37297eb5605567d1b5c7a8c9334",

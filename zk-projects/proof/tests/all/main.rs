@@ -2,7 +2,7 @@
 
 #![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
 
-#[path = "../../../lib/ptau/tests/all/common/mod.rs"]
+#[path = "../../../lib/core/ptau/tests/all/common/mod.rs"]
 mod ceremony;
 #[path = "../common/mod.rs"]
 mod common;

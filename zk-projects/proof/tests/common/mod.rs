@@ -44,5 +44,5 @@ pub(crate) fn proof_of_snarkjs(circuit: &str) -> (Proof, Vec<Fr>) {
 
 /// Reads powers of tau that snarkjs prepared for domains up to 2^6.
 pub(crate) fn powers_of_tau() -> Vec<u8> {
-    fs::read("../lib/ptau/tests/golden/final.ptau").unwrap()
+    fs::read("../lib/core/ptau/tests/golden/final.ptau").unwrap()
 }

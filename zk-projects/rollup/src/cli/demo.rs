@@ -1,8 +1,8 @@
 //! The demo tells the same story twice: Ben pays Ann, and the operator disappears. Only with the data on the chain can Ann leave.
 
 use alloy_primitives::{Address, U256};
+use application::{DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
 use ark_std::rand::rngs::OsRng;
-use devnet::{DemoReport, Devnet, Error, LoadedProver, OPERATOR, Result, TimedProof};
 use smart_contracts::abi::Validium;
 use smart_contracts::contracts::{ROLLUP, VALIDIUM};
 use smart_contracts::words::{proof_argument, word};

@@ -6,9 +6,9 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use application::{CheckedKeyCache, Error, Report, Result, StoreArgs, find_program};
 use clap::Args;
 use command_line::print_to_stderr;
-use devnet::{CheckedKeyCache, Error, Report, Result, StoreArgs, find_program};
 use proof::files::r1cs::{self, Labels};
 use proof::files::wtns;
 use serde::Serialize;
@@ -279,12 +279,12 @@ impl Costs {
         let rows = |rows: &[(&str, u64)]| -> String {
             let row = |(name, gas): &(&str, u64)| {
                 let percent = *gas as f64 * 100.0 / folded.max(self.gas) as f64;
-                pages::bar_row(name, percent, &format!("{} k", (gas + 500) / 1_000))
+                web::bar_row(name, percent, &format!("{} k", (gas + 500) / 1_000))
             };
             rows.iter().map(row).collect()
         };
         let values = [
-            ("style", pages::STYLE),
+            ("style", web::STYLE),
             ("batches", &self.batches.to_string()),
             ("operations", &self.operations.to_string()),
             (
@@ -309,6 +309,6 @@ impl Costs {
                 },
             ),
         ];
-        pages::fill(include_str!("costs.html"), &values)
+        web::fill(include_str!("costs.html"), &values)
     }
 }

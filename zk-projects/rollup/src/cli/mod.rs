@@ -11,13 +11,13 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
-use ark_std::rand::rngs::OsRng;
-use clap::builder::{PossibleValuesParser, TypedValueParser};
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, OPERATOR, Report, Result,
     StoreArgs, parse_duration, read_secret, write_secret,
 };
+use ark_std::rand::rngs::OsRng;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
 use serde::Serialize;
 use smart_contracts::contracts::ROLLUP;
 use storage::Engine;

@@ -6,12 +6,12 @@ use std::fmt;
 use std::time::{Duration, Instant};
 
 use alloy_primitives::Address;
-use ark_bn254::Fr;
-use command_line::print_to_stderr;
-use devnet::{
+use application::{
     CheckedKeyCache, Devnet, ErrorKind, LoadedProver, OPERATOR, Report, Result, StoreArgs,
     TimedProof, milliseconds,
 };
+use ark_bn254::Fr;
+use command_line::print_to_stderr;
 use serde::Serialize;
 use smart_contracts::words::proof_argument;
 
@@ -229,7 +229,7 @@ pub(super) fn submit(
 
 #[cfg(test)]
 mod tests {
-    use devnet::Error;
+    use application::Error;
 
     use super::*;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use alloy_primitives::Address;
-use devnet::{Devnet, Result};
+use application::{Devnet, Result};
 use serde::Serialize;
 use smart_contracts::abi::Rollup;
 use smart_contracts::chain::{Chain, Event};

@@ -4,7 +4,7 @@ use std::fmt;
 use std::str::FromStr;
 
 use alloy_primitives::{Address, U256};
-use devnet::{Devnet, Error, OPERATOR, Result, parse_address};
+use application::{Devnet, Error, OPERATOR, Result, parse_address};
 use serde::Serialize;
 use smart_contracts::abi::Rollup::{self, Request};
 

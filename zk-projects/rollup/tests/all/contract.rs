@@ -19,9 +19,7 @@ use smart_contracts::abi::Rollup::{self, Request};
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts::ROLLUP;
 use smart_contracts::words::{number, word};
-use statement_suite::contract::{
-    ALICE as OPERATOR, ContractFixture, assert_gas, create, is_rejected,
-};
+use testkit::contract::{ALICE as OPERATOR, ContractFixture, assert_gas, create, is_rejected};
 
 use crate::statement::wallet;
 

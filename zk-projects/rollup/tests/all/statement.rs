@@ -14,9 +14,9 @@ use rollup::operation::{Operation, Order, Wallet};
 use rollup::state::{Accounts, State};
 use rollup::statement::{HiddenTransfer, Roots, Steps};
 use rollup::step::{Account, Step, StepVariables};
-use statement_suite as suite;
+use testkit as suite;
 
-statement_suite::statement_tests! { rollup::Batch<2>, constraints: 30_836, digest: "222511a79fa094c0c7fbfe1f2964332b4dbc282684f159914c2319107df7afc0", uses_curve }
+testkit::statement_tests! { rollup::Batch<2>, constraints: 30_836, digest: "222511a79fa094c0c7fbfe1f2964332b4dbc282684f159914c2319107df7afc0", uses_curve }
 
 const DOMAIN: u64 = 77;
 const NO_KEY: [Fr; 2] = [ark_ff::MontFp!("0"); 2];

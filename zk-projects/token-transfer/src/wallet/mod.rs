@@ -42,8 +42,8 @@ use gadgets::encoding::{number_bytes, read_number};
 use gadgets::merkle::MerkleError;
 use gadgets::nullifier;
 use gadgets::poseidon::hash;
+use merkle_store::{StoreError, Transaction, TreeStore};
 use storage::{Batch, Direction, Engine, KeyRange, Reader};
-use zk_store::{StoreError, Transaction, TreeStore};
 
 pub use event::Event;
 pub use order::{PreparedTransfer, TransferRequest};

@@ -14,10 +14,8 @@ use smart_contracts::abi::ShieldedToken::{
 use smart_contracts::chain::{CallError, Chain, assert_reverts};
 use smart_contracts::contracts;
 use smart_contracts::words::word;
-use statement_suite::contract::{
-    ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected,
-};
 use storage::MemoryEngine;
+use testkit::contract::{ALICE, BOB, CHAIN_ID, ContractFixture, RELAYER, create, is_rejected};
 use token_transfer::{JoinSplit, Keys, Pool, PreparedTransfer, TransferRequest, Wallet};
 
 static FIXTURE: LazyLock<ContractFixture<JoinSplit>> = LazyLock::new(ContractFixture::create);

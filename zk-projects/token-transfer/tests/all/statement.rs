@@ -3,10 +3,10 @@
 use ark_bn254::Fr;
 use ark_ff::{AdditiveGroup, Field};
 use proof::statement::Statement;
-use statement_suite as suite;
+use testkit as suite;
 use token_transfer::{ExtData, JoinSplit, Private, Public};
 
-statement_suite::statement_tests! {
+testkit::statement_tests! {
     JoinSplit,
     constraints: 9_687,
     digest: "b52f52fc27da28e7abb3409745dc18dbbf5d961832a133bb066b9ec7ac59758f",

@@ -3,15 +3,15 @@
 use ark_bn254::Fr;
 use ark_std::rand::SeedableRng;
 use ark_std::rand::rngs::StdRng;
+use merkle_store::StoreError;
 use proof::statement::Statement;
-use statement_suite::LimitedEngine;
 use storage::kvs::{LogEngine, Options};
 use storage::{Engine, MemoryEngine};
+use testkit::LimitedEngine;
 use token_transfer::note::{Note, encrypt_note};
 use token_transfer::{
     Address, Event, JoinSplit, Keys, Pool, PreparedTransfer, TransferRequest, Wallet, WalletError,
 };
-use zk_store::StoreError;
 
 const POOL: Pool = Pool {
     chain_id: 1,
@@ -94,7 +94,7 @@ fn wallets_deposit_transfer_and_withdraw() {
     let prepared = execute(&mut ann, &mut ben, &pay, random);
     assert_eq!((ann.balance().unwrap(), ben.balance().unwrap()), (70, 30));
     let input = (prepared.public, prepared.private);
-    assert!(statement_suite::is_accepted::<JoinSplit>(&input));
+    assert!(testkit::is_accepted::<JoinSplit>(&input));
 
     let leave = TransferRequest {
         amount_out: 25,
@@ -125,7 +125,7 @@ fn wallets_deposit_transfer_and_withdraw() {
     assert!(matches!(error, WalletError::ForeignKeys), "{error}");
     // The format of the stored data must not change, because new versions must read existing directories.
     assert_eq!(
-        statement_suite::describe_store(dir.path()),
+        testkit::describe_store(dir.path()),
         "\
 token/event 3
 token/pairs/known 3

@@ -1,7 +1,7 @@
 //! The demo: five voters, of whom one cheats, and three of five trustees.
 
+use application::{DemoReport, Devnet, Result};
 use ark_std::rand::rngs::OsRng;
-use devnet::{DemoReport, Devnet, Result};
 use gadgets::babyjubjub::{Point, coordinates};
 use gadgets::identity::Identity;
 use smart_contracts::words::{number, word};

@@ -2,11 +2,11 @@
 
 use alloy_primitives::{Address, U256};
 use alloy_sol_types::{SolCall, SolValue};
-use ark_bn254::Fr;
-use ark_std::rand::rngs::OsRng;
-use devnet::{
+use application::{
     Devnet, DevnetReader, Error, LoadedProver, OPERATOR, Result, TimedProof, created_from,
 };
+use ark_bn254::Fr;
+use ark_std::rand::rngs::OsRng;
 use gadgets::identity::Identity;
 use gadgets::merkle::Tree;
 use proof::circuit::R1csCircuit;

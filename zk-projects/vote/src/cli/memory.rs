@@ -8,7 +8,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use devnet::{Error, Result, create_private_directory};
+use application::{Error, Result, create_private_directory};
 use gadgets::babyjubjub::coordinates;
 use gadgets::poseidon::hash;
 

@@ -11,12 +11,12 @@ use std::fmt;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 
-use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
-use command_line::print_to_stderr;
-use devnet::{
+use application::{
     Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, Report, Result,
     ask_secret, read_secret,
 };
+use clap::{ArgMatches, Args, CommandFactory, FromArgMatches, Parser};
+use command_line::print_to_stderr;
 use gadgets::identity::Identity;
 use gadgets::nullifier;
 use serde::Serialize;

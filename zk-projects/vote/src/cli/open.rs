@@ -4,14 +4,14 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::path::{Path, PathBuf};
 
+use application::{
+    CheckedKeyCache, Devnet, Error, Report, Result, parse_duration, read_secret, write_secret,
+};
 use ark_bn254::Fr;
 use ark_ff::AdditiveGroup;
 use ark_std::rand::rngs::OsRng;
 use clap::{Args, value_parser};
 use command_line::print_to_stderr;
-use devnet::{
-    CheckedKeyCache, Devnet, Error, Report, Result, parse_duration, read_secret, write_secret,
-};
 use gadgets::babyjubjub::subgroup_point;
 use gadgets::encoding::{decode_checksummed, encode_checksummed, number_bytes, read_number};
 use serde::Serialize;
@@ -170,12 +170,12 @@ pub(super) fn check_trustees(path: &Path, actual: &[[Fr; 2]]) -> Result<()> {
 }
 
 fn read_leaves(path: &Path) -> Result<Vec<Fr>> {
-    proof::field_text::parse_lines(&devnet::read(path)?).map_err(Error::file(path))
+    proof::field_text::parse_lines(&application::read(path)?).map_err(Error::file(path))
 }
 
 /// Reads the public keys of the trustees.
 fn read_trustees(path: &Path) -> Result<Vec<[Fr; 2]>> {
-    let text = devnet::read(path)?;
+    let text = application::read(path)?;
     let keys = text.split_whitespace().map(|word| {
         let bytes = decode_checksummed::<64>(PUBLIC_KEY, word).map_err(Error::file(path))?;
         let key = read_number(&bytes[..32])

@@ -1,13 +1,13 @@
 //! The result page: one file with the counts, the whole record, and the program that audits the record.
 
 use alloy_primitives::{Address, hex};
+use application::Result;
 use ark_bn254::Fr;
 use base64::prelude::{BASE64_STANDARD, Engine};
-use devnet::Result;
 use gadgets::encoding::number_bytes;
-use pages::{INSTANCE_JS, PROVER_WASM, STYLE, escape, fill};
 use proof::files::json::write_verifying_key;
 use proof::verify::Verifier;
+use web::{INSTANCE_JS, PROVER_WASM, STYLE, escape, fill};
 
 use crate::contract::Published;
 use crate::record::Record;
@@ -76,7 +76,7 @@ fn rows(record: &Record) -> String {
         .zip(&record.counts)
         .map(|(option, count)| {
             let percent = *count as f64 * 100.0 / ballots;
-            pages::bar_row(
+            web::bar_row(
                 option,
                 percent,
                 &format!(r#"<strong>{count}</strong> <span class="quiet">({percent:.0} %)</span>"#),

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use devnet::{Error, Result};
+use application::{Error, Result};
 
 /// Checks the texts of a new vote, or of one that an organiser has deployed.
 pub(super) fn check(question: &str, options: &[String]) -> Result<()> {

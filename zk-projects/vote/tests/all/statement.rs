@@ -3,15 +3,15 @@
 use ark_bn254::Fr;
 use gadgets::babyjubjub::{G, Point, Scalar};
 use proof::payload::Payload;
-use statement_suite as suite;
+use testkit as suite;
 use vote::{Ballot, Decryption, decryption};
 
 mod ballot {
-    statement_suite::statement_tests! { vote::Ballot, constraints: 9_574, digest: "9813020abc284d9471d596ce08f334641445829d6ac1d1b49d3aef37cdfc49e6", uses_curve }
+    testkit::statement_tests! { vote::Ballot, constraints: 9_574, digest: "9813020abc284d9471d596ce08f334641445829d6ac1d1b49d3aef37cdfc49e6", uses_curve }
 }
 
 mod trustee {
-    statement_suite::statement_tests! { vote::Decryption, constraints: 5_605, digest: "87cb95fee4b4a47a60891809a244f6d406fdc73bdeb1956180f770cbcfd58d83", uses_curve }
+    testkit::statement_tests! { vote::Decryption, constraints: 5_605, digest: "87cb95fee4b4a47a60891809a244f6d406fdc73bdeb1956180f770cbcfd58d83", uses_curve }
 }
 
 #[test]

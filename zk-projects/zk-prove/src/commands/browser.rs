@@ -1,16 +1,18 @@
 //! `browser`: serves the page that proves with any key. The server gets none of the user's files.
 
-use pages::{HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
+use web::{HTML, JAVASCRIPT, ListenArgs, Origin, Request, respond};
 
 use super::Outcome;
 use crate::error::CliError;
 
-const PAGE: &str = include_str!("../../../browser/page/index.html");
-const SCRIPT: &str = include_str!("../../../browser/page/page.js");
+const PAGE: &str = include_str!("../../../lib/runtime/browser/page/index.html");
+const SCRIPT: &str = include_str!("../../../lib/runtime/browser/page/page.js");
 
 /// Serves the page until the process ends.
 pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
-    let server = listen.bind("prover", 8003).map_err(devnet::Error::from)?;
+    let server = listen
+        .bind("prover", 8003)
+        .map_err(application::Error::from)?;
     let url = server.url.clone();
     command_line::print_to_stderr(format_args!(
         "The prover is at {url} (listening on {}). Ctrl-C stops the server.",
@@ -20,7 +22,7 @@ pub(super) fn serve(listen: &ListenArgs) -> Result<Outcome, CliError> {
         _ if !Origin(&url).admits(request) => Origin(&url).refusal(),
         "/" => respond(HTML, PAGE),
         "/page.js" => respond(JAVASCRIPT, SCRIPT),
-        path => pages::shared_file(path),
+        path => web::shared_file(path),
     };
-    match server.serve(handle).map_err(devnet::Error::from)? {}
+    match server.serve(handle).map_err(application::Error::from)? {}
 }

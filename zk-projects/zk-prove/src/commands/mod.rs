@@ -14,7 +14,7 @@ mod statement;
 
 use std::path::{Path, PathBuf};
 
-use devnet::milliseconds;
+use application::milliseconds;
 use program::CheckedKeyCache;
 use proof::files::json;
 use proof::verify::Proof;
@@ -103,7 +103,7 @@ fn remembered() -> CheckedKeyCache {
     let cache = std::env::var_os("XDG_CACHE_HOME").map(PathBuf::from);
     let cache = cache.filter(|path| path.is_absolute()).or_else(of_home);
     let folder = cache.map(|cache| cache.join("zk-prove").join("checked-keys"));
-    match folder.filter(|folder| devnet::create_private_directory(folder).is_ok()) {
+    match folder.filter(|folder| application::create_private_directory(folder).is_ok()) {
         Some(folder) => CheckedKeyCache::in_directory(folder),
         None => CheckedKeyCache::disabled(),
     }

@@ -87,9 +87,9 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
     let (name, project) = (&arguments.name, Path::new(&arguments.name));
     paths::refuse_existing(project)?;
     let sources = find_sources(arguments.sources.as_deref())?;
-    let read = |path: PathBuf| devnet::read(&sources.join(path));
+    let read = |path: PathBuf| application::read(&sources.join(path));
     if read("Cargo.lock".into())?.contains(&format!("name = \"{name}\"\n")) {
-        return Err(devnet::Error::new(format!(
+        return Err(application::Error::new(format!(
             "the project uses a crate with the name `{name}`: choose another name"
         ))
         .into());
@@ -116,7 +116,7 @@ pub(super) fn run(arguments: &Arguments, output: Output) -> Result<Outcome, CliE
 }
 
 /// Returns the absolute path of the sources of keyproof.
-fn find_sources(given: Option<&Path>) -> Result<PathBuf, devnet::Error> {
+fn find_sources(given: Option<&Path>) -> Result<PathBuf, application::Error> {
     // Do not search above the current directory: another user could place code there, for example in /tmp.
     let start = given.map_or_else(std::env::current_exe, Path::canonicalize);
     let levels = given.map_or(usize::MAX, |_| 1);
@@ -125,6 +125,6 @@ fn find_sources(given: Option<&Path>) -> Result<PathBuf, devnet::Error> {
         .flat_map(|start| start.ancestors().take(levels));
     let found = candidates.find(|directory| directory.join(TEMPLATE).is_dir());
     found.map(Path::to_owned).ok_or_else(|| {
-        devnet::Error::new("cannot find the sources of keyproof, which the project needs: pass their directory with --sources")
+        application::Error::new("cannot find the sources of keyproof, which the project needs: pass their directory with --sources")
     })
 }

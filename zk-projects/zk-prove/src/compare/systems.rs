@@ -102,7 +102,9 @@ fn noir(program: PathBuf, input: &str) -> System {
     System {
         name: "Noir to Groth16".to_owned(),
         library: "acvm, this toolkit",
-        lines: lines(include_str!("../../../lib/noir/samples/membership.nr")),
+        lines: lines(include_str!(
+            "../../../lib/frontends/noir/samples/membership.nr"
+        )),
         group: "noir",
         compiled: noir::samples::MEMBERSHIP,
         statement: "program.json",

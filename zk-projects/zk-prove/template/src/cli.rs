@@ -4,14 +4,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 
 use alloy_primitives::{Address, U256};
+use application::{
+    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
+    Report, Result, TimedProof, parse_address, read_secret_text,
+};
 use ark_bn254::Fr;
 use ark_std::UniformRand;
 use ark_std::rand::rngs::OsRng;
 use clap::{ArgMatches, CommandFactory, FromArgMatches, Parser};
-use devnet::{
-    Application, CheckedKeyCache, DemoReport, Devnet, DevnetArgs, Error, LoadedProver, OPERATOR,
-    Report, Result, TimedProof, parse_address, read_secret_text,
-};
 use gadgets::context::{self, abi_encode_address, abi_encode_uint};
 use gadgets::poseidon::hash;
 use serde::Serialize;
@@ -127,7 +127,7 @@ impl<'d> Contract<'d> {
     /// Saves a new secret before it sends the reward, so that the reward is not lost if the program stops.
     fn offer(&mut self, file: &Path) -> Result<Done> {
         let secret = Zeroizing::new(Fr::rand(&mut OsRng));
-        devnet::write_secret(file, &Zeroizing::new(secret.to_string()))?;
+        application::write_secret(file, &Zeroizing::new(secret.to_string()))?;
         let call = Bounty::offerCall {
             hash: word(hash(&[*secret])),
         };

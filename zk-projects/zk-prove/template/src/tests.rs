@@ -1,12 +1,12 @@
 //! Tests that try to cheat with the circuit and with the contract.
 
-use devnet::{CheckedKeyCache, Devnet};
+use application::{CheckedKeyCache, Devnet};
 
 use super::APPLICATIONS;
 use super::statement::Preimage;
 
 // If you change the circuit, `circuit_still_fits_existing_keys` prints the new number and digest.
-statement_suite::statement_tests! {
+testkit::statement_tests! {
     Preimage,
     constraints: 215,
     digest: "39cbb83efd48bd57e00dc7bc6777fe33604aed2c9bf4a65b04780347337e2154",
@@ -15,12 +15,12 @@ statement_suite::statement_tests! {
 
 #[test]
 fn no_constraint_is_redundant() {
-    statement_suite::no_constraint_is_redundant::<Preimage>();
+    testkit::no_constraint_is_redundant::<Preimage>();
 }
 
 #[test]
 fn every_changed_private_input_is_refused() {
-    statement_suite::changed_private_inputs_are_refused::<Preimage>(0, &[]);
+    testkit::changed_private_inputs_are_refused::<Preimage>(0, &[]);
 }
 
 #[test]

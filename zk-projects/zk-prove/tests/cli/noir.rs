@@ -15,7 +15,7 @@ mod with_noir {
 
     /// Returns a directory with the artifact and the inputs of some samples.
     fn with_samples(names: &[&str]) -> TempDir {
-        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/noir/samples");
+        let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("../lib/frontends/noir/samples");
         let place = TempDir::new().unwrap();
         for file in names
             .iter()

@@ -10,7 +10,7 @@ fn run(scenario: &str) {
         return skip("needs chromium, and `npm ci` in zk-projects");
     }
     let output = Command::new("node")
-        .arg(projects.join("browser/tests/pages.mjs"))
+        .arg(projects.join("lib/runtime/browser/tests/pages.mjs"))
         .arg(scenario)
         .env("ZK_PROVE", env!("CARGO_BIN_EXE_zk-prove"))
         .output()

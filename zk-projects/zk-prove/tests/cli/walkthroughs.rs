@@ -17,8 +17,8 @@ const SKIPPED: [&str; 5] = [
 
 /// The line that compiles a Noir program, and its replacement, which copies the same program from the samples.
 const COMPILE_NOIR: [&str; 2] = [
-    r#"node "$SOURCES/zk-projects/lib/noir/compile.cjs""#,
-    r#"samples="$SOURCES/zk-projects/lib/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
+    r#"node "$SOURCES/zk-projects/lib/frontends/noir/compile.cjs""#,
+    r#"samples="$SOURCES/zk-projects/lib/frontends/noir/samples"; cmp "$samples/age.nr" src/main.nr; install -D "$samples/age.json" target/age.json"#,
 ];
 
 /// Runs all `sh` blocks of a page as one script. A command must fail if its comment begins with `refused`; all others must succeed.

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Admitted, Command, CommandKind, Session};
+use resp::{Protocol, Reply};
 use resp_server::overload::MAX_WAIT;
 use resp_server::{Client, Event, Handler, Memory, Next, Requests, coarse_time};
 use storage::{Batch, MemoryEngine};
-use wire::{Protocol, Reply};
 
 use super::transaction::{Done, Task, Watched, context};
 use super::{Host, Server, queues};

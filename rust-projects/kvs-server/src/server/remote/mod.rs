@@ -198,8 +198,8 @@ impl ServerInfo for Host<'_> {
         &*self.server.clients
     }
 
-    fn start_backup(&self) -> wire::Reply {
-        wire::Reply::error("ERR this server has no data of its own: use `kvs-admin copy`")
+    fn start_backup(&self) -> resp::Reply {
+        resp::Reply::error("ERR this server has no data of its own: use `kvs-admin copy`")
     }
 
     fn info(&self, sections: &[String]) -> String {

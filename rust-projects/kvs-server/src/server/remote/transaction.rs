@@ -10,11 +10,11 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use commands::clock::StoreTime;
 use commands::{Command, CommandKind, Context, Database, Overlay, Scripts, keyspace};
+use resp::Reply;
 use resp_server::overload::MAX_WAIT;
 use scripting::Interpreter;
 use storage::{Batch, Error, Reader};
 use storage_tikv::{Changes, Timestamp, ValueHash, View};
-use wire::Reply;
 
 use super::memory::Place;
 use super::reader::{CHEAP_REQUESTS, Prefetch, TransactionReader};

@@ -7,7 +7,7 @@ use attestation::{CommitteeStatus, Handover};
 use bytes::Bytes;
 use commands::Database;
 use replica::{ATTESTATION_IS_OFF, Answer, AttestRequest, Attestation};
-use wire::Reply;
+use resp::Reply;
 
 use super::{ClientHandler, refusal};
 use crate::base::metrics::Consistency;

@@ -5,8 +5,8 @@ use std::net::{IpAddr, SocketAddr};
 use commands::{Endpoint, Session, Topology};
 use raft::NodeId;
 use replica::{Answer, Member};
+use resp::Reply;
 use resp_server::Event;
-use wire::Reply;
 
 use crate::base::metrics::Consistency;
 use crate::node::cluster_state::{ClusterState, Shared};

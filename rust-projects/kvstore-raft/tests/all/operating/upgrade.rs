@@ -5,8 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 
+use resp::{Client, Reply};
 use test_support::{DEADLINE, Info, Place, skip, until};
-use wire::{Client, Reply};
 
 /// Clients that write until they are stopped.
 #[derive(Default)]

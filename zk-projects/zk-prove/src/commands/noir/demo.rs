@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use alloy_primitives::{Address, U256};
+use application::milliseconds;
 use ark_bn254::Fr;
 use ark_std::rand::rngs::OsRng;
-use devnet::milliseconds;
 use noir::{NoirProgram, samples};
 use proof::key::Origin;
 use proof::prove::Prover;
@@ -96,7 +96,7 @@ pub(super) fn run(files: Option<(PathBuf, PathBuf)>, output: Output) -> Result<O
     Ok(Outcome::of(changed_inputs_refused))
 }
 
-fn contract_error(error: impl Into<devnet::Error>) -> CliError {
+fn contract_error(error: impl Into<application::Error>) -> CliError {
     CliError::Application(error.into())
 }
 

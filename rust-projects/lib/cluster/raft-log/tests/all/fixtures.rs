@@ -1,0 +1,135 @@
+//! Tests with directories written by earlier versions, and of the bytes that `docs/format-raft-log.md` shows.
+//!
+//! The fixtures are never changed: those of format 1 have records that the log still reads but does not write any more.
+
+use std::path::Path;
+use std::sync::Arc;
+
+use raft::{Configuration, SnapshotMeta, Write};
+use raft_log::{FORMAT, Health, Options, RaftLog, Recovered};
+use storage::file::fault::FaultFs;
+use storage::file::{FileSystem, RealFs};
+
+use crate::support::{Model, Op, command, content, dir, entries, id, members, vote};
+
+fn options() -> Options {
+    Options {
+        segment_bytes: 4096,
+        entropy: 0x6b65_7970_726f_6f66,
+    }
+}
+
+/// Returns the content of the fixtures. One of their records removes group 4, another one removes the earlier data of
+/// group 2.
+fn expected() -> Model {
+    let snapshot = |last| Write {
+        snapshot: Some(SnapshotMeta {
+            id: 77,
+            last,
+            configuration: Configuration {
+                outgoing: [1, 2, 3].into(),
+                learners: [5].into(),
+                incoming_learners: [3].into(),
+                ..members([1, 2, 4])
+            },
+        }),
+        ..Write::default()
+    };
+    let mut model = Model::new();
+    let writes = Op::Append(vec![
+        (1, vote(2, 3)),
+        (1, entries(2, 1..=57)),
+        (1, entries(4, 58..=58)),
+        (2, snapshot(id(9, 9))),
+        (2, entries(9, 10..=10)),
+        (3, snapshot(id(6, 40))),
+        (3, entries(6, 41..=42)),
+        (5, snapshot(id(7, 7))),
+        (300, vote(1, 300)),
+    ]);
+    writes.apply(&mut model);
+    Op::Purge(vec![(1, id(2, 49), members([1, 2, 4]))]).apply(&mut model);
+    model
+}
+
+/// Opens a copy of a fixture, because opening changes the directory.
+fn recovered(format: u32, name: &str) -> Recovered {
+    let copy = tempfile::tempdir().unwrap();
+    let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures");
+    let from = fixtures.join(format!("format-{format}/{name}"));
+    for entry in std::fs::read_dir(from).unwrap() {
+        let path = entry.unwrap().path();
+        std::fs::copy(&path, copy.path().join(path.file_name().unwrap())).unwrap();
+    }
+    let opened = RaftLog::open(Arc::new(RealFs), copy.path(), options());
+    opened.unwrap().1
+}
+
+#[test]
+fn closed_logs_of_all_format_versions_can_be_read() {
+    for format in 1..=FORMAT {
+        let recovered = recovered(format, "closed");
+        assert_eq!(recovered.tail, None, "format {format}");
+        assert_eq!(content(&recovered), expected(), "format {format}");
+    }
+}
+
+#[test]
+fn torn_tail_is_cut_off_in_logs_of_every_format_version() {
+    let mut expected = expected();
+    Op::Append(vec![(1, entries(4, 59..=59))]).apply(&mut expected);
+    for format in 1..=FORMAT {
+        let recovered = recovered(format, "torn");
+        assert!(recovered.tail.is_some(), "format {format}");
+        assert_eq!(content(&recovered), expected, "format {format}");
+    }
+}
+
+#[test]
+fn damage_is_detected_in_logs_of_every_format_version() {
+    for format in 1..=FORMAT {
+        let recovered = recovered(format, "damaged");
+        let damaged = recovered.groups.iter();
+        let damaged = damaged.filter(|(_, group)| group.health != Health::Intact);
+        let damaged: Vec<_> = damaged.map(|(group, _)| *group).collect();
+        // A later record of group 2 shows that this group lost no record.
+        assert_eq!(damaged, [1, 3, 5, 300], "format {format}");
+        assert_eq!(recovered.damage.len(), 1);
+    }
+}
+
+/// Formats sixteen bytes per line: offset, hex, text.
+fn hex_dump(bytes: &[u8]) -> String {
+    let line = |(at, chunk): (usize, &[u8])| {
+        let hex: Vec<_> = chunk.iter().map(|byte| format!("{byte:02x}")).collect();
+        let text = chunk.iter().map(|&byte| match byte.is_ascii_graphic() {
+            true => char::from(byte),
+            false => '.',
+        });
+        let text: String = text.collect();
+        format!("{:04x}  {:47}  {text}", at * 16, hex.join(" "))
+    };
+    let lines: Vec<_> = bytes.chunks(16).enumerate().map(line).collect();
+    lines.join("\n")
+}
+
+#[test]
+fn raft_log_format_document_shows_the_actual_bytes() {
+    let disk = FaultFs::new();
+    let files = Arc::new(disk.clone());
+    let mut log = RaftLog::open(files, &dir(), options()).unwrap().0;
+    let mut first = vote(2, 3);
+    first.entries = vec![command(2, 1, "plum")];
+    log.append(&[(1, first), (7, vote(1, 1))]).unwrap();
+    log.sync().unwrap();
+    log.purge(&[(1, id(2, 1), members([1, 2, 3]))]).unwrap();
+    log.close().unwrap();
+    let page = include_str!("../../../../../../docs/format-raft-log.md");
+    let dump = hex_dump(&disk.read(&dir().join("0000000001.segment")).unwrap());
+    assert!(
+        page.contains(&dump),
+        "docs/format-raft-log.md should show the segment as\n{dump}"
+    );
+    let identity = disk.read(&dir().join("KEYPROOF")).unwrap();
+    assert!(page.contains(String::from_utf8(identity).unwrap().trim_end()));
+}

@@ -1,0 +1,462 @@
+//! Attestation for light clients: the replicated state that decides what the servers sign. The crate `attestation` defines the messages, and
+//! the caller has the signing key.
+//!
+//! A client's request for a claim is a log entry. So all servers read the same value at the same index, and sign the same message.
+//!
+//! The committee follows the voters. Each server registers the address of its key once. When the voters differ from the committee, the state
+//! fixes a handover to them, and the members send their signatures to the log. The new committee takes over when a quorum has signed. The
+//! signatures stay in the state, so a contract can catch up even after all signers were replaced. A handover never changes, so no member signs
+//! two successors of one committee.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use attestation::{Address, Claim, Committee, Handover, Hash, Signature, quorum};
+use bytes::{BufMut, Bytes};
+use commands::keyspace::VALUE_OVERHEAD_BYTES;
+use commands::{Command, Database};
+use raft::{Configuration, Entry, Index, NodeId, Payload};
+use resp::Reply;
+use storage::{Batch, Reader};
+
+use crate::codec::{Decoder, Malformed, put_len, put_optional_bytes};
+use crate::machine::{Machine, MachineError, malformed};
+use crate::record::{Body, Record, Request};
+use crate::replica::Replica;
+
+/// The key under which the state is stored. No user's key begins with this byte.
+pub(crate) const STATE_KEY: &[u8] = b"c";
+/// Maximum length of an attested key, and of an attested value, in bytes. A contract gets both as arguments.
+pub const MAX_ATTESTED_BYTES: usize = 16 << 10;
+/// Number of recent claims that a server can sign.
+const KEPT_CLAIMS: usize = 16_384;
+
+/// A request about attestation, as a server writes it to the log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum AttestRequest {
+    /// Creates a claim about this key. The reply is [`Claim::to_reply`].
+    Claim(Bytes),
+    /// Says that the sending server can sign with the key at this address. A server can never register another key.
+    Register(Address),
+    /// Says that the sending server cannot read its registered key.
+    KeyLost,
+    /// Adds the sending server's signature to the handover from the committee with this epoch. An invalid signature is ignored.
+    Approve(u64, Signature),
+}
+
+impl AttestRequest {
+    /// Returns the request for [`crate::Event::Write`]. It is not a valid Redis command, so clients cannot send it.
+    #[must_use]
+    pub fn encode(&self) -> Request {
+        let (name, argument) = match self {
+            Self::Claim(key) => ("ATTEST CLAIM", key.clone()),
+            Self::Register(address) => ("ATTEST REGISTER", address.to_vec().into()),
+            Self::KeyLost => ("ATTEST KEY LOST", Bytes::new()),
+            Self::Approve(epoch, signature) => (
+                "ATTEST APPROVE",
+                [&epoch.to_le_bytes()[..], &signature.0].concat().into(),
+            ),
+        };
+        vec![vec![name.into(), argument]]
+    }
+
+    pub(crate) fn decode(request: &Request) -> Option<Self> {
+        let [command] = &request[..] else {
+            return None;
+        };
+        let [name, argument] = &command[..] else {
+            return None;
+        };
+        match &name[..] {
+            b"ATTEST CLAIM" => Some(Self::Claim(argument.clone())),
+            b"ATTEST REGISTER" => argument[..].try_into().ok().map(Self::Register),
+            b"ATTEST KEY LOST" => Some(Self::KeyLost),
+            b"ATTEST APPROVE" => {
+                let (epoch, signature) = argument.split_first_chunk()?;
+                let signature = Signature(signature.try_into().ok()?);
+                Some(Self::Approve(u64::from_le_bytes(*epoch), signature))
+            }
+            _ => None,
+        }
+    }
+}
+
+/// The replicated state of attestation.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Attestation {
+    /// The servers sign claims about the keys that begin with these bytes. `None` while attestation is off.
+    pub prefix: Option<Bytes>,
+    /// The id of the cluster, which each signature covers.
+    pub cluster: u128,
+    /// The address of the key of each server that has registered one.
+    pub signers: BTreeMap<NodeId, Address>,
+    /// The servers that cannot read their registered keys.
+    pub lost_keys: BTreeSet<NodeId>,
+    /// The current committee. It has no members until all voters have registered.
+    pub committee: Committee,
+    /// The handover from the current committee, while it has too few signatures.
+    pub pending: Option<Handover>,
+    /// The completed handovers, each with the epoch of the committee that has signed it.
+    pub handovers: BTreeMap<u64, Handover>,
+}
+
+impl Attestation {
+    /// Checks that the servers sign claims about `key`.
+    ///
+    /// # Errors
+    /// The reply for the client.
+    pub fn admit(&self, key: &[u8]) -> Result<(), Reply> {
+        let prefix = self
+            .prefix
+            .as_ref()
+            .ok_or(Reply::error(ATTESTATION_IS_OFF))?;
+        if key.starts_with(prefix) && key.len() <= MAX_ATTESTED_BYTES {
+            return Ok(());
+        }
+        Err(Reply::error(format!(
+            "ERR this cluster attests only keys that begin with '{}' and have up to {MAX_ATTESTED_BYTES} bytes",
+            prefix.escape_ascii()
+        )))
+    }
+
+    /// Returns true if attestation is on, and all voters have registered once.
+    pub(crate) fn has_committee(&self) -> bool {
+        self.prefix.is_some() && !self.committee.members.is_empty()
+    }
+
+    /// Returns the address of a server's key, unless the server has none or has lost it.
+    pub(crate) fn key_of(&self, node: NodeId) -> Option<&Address> {
+        self.signers
+            .get(&node)
+            .filter(|_| !self.lost_keys.contains(&node))
+    }
+
+    /// Returns whether the committee, and each committee that may follow it, could still sign after the removal of a voter. `voters` is their
+    /// number before the removal, and `responding` are the remaining ones that answer the leader.
+    pub(crate) fn survives_removal(&self, voters: usize, responding: &BTreeSet<NodeId>) -> bool {
+        let able = || responding.iter().filter_map(|&node| self.key_of(node));
+        let pending = self.pending.iter().map(|handover| &handover.members);
+        let mut committees = pending.chain([&self.committee.members]);
+        !self.has_committee()
+            || (able().count() >= quorum(voters)
+                && committees.all(|members| has_quorum(members, able())))
+    }
+
+    fn approve(&mut self, node: NodeId, epoch: u64, signature: Signature) {
+        if let (Some(handover), Some(signer)) = (&mut self.pending, self.signers.get(&node))
+            && epoch == self.committee.epoch
+            && self.committee.members.contains(signer)
+            && handover.signatures.iter().all(|(other, _)| other != signer)
+            && signature.signer(self.cluster, &handover.message(&self.committee)) == Some(*signer)
+        {
+            handover.signatures.push((*signer, signature));
+        }
+    }
+
+    /// Moves the committee towards the voters of `configuration`.
+    fn follow(&mut self, configuration: &Configuration) {
+        if self.prefix.is_none() || configuration.is_joint() {
+            return;
+        }
+        self.signers
+            .retain(|node, _| configuration.members().any(|member| member == *node));
+        self.lost_keys
+            .retain(|node| self.signers.contains_key(node));
+        let needed = quorum(self.committee.members.len());
+        if let Some(handover) = self
+            .pending
+            .take_if(|handover| handover.signatures.len() >= needed)
+        {
+            let next = self.committee.next(handover.members.clone());
+            self.handovers.insert(self.committee.epoch, handover);
+            self.committee = next;
+        }
+        if !has_quorum(&self.committee.members, self.signers.values()) {
+            // This committee can never sign again. Begin with a new one, which no contract knows.
+            self.committee.members.clear();
+            self.pending = None;
+        }
+        let addresses = configuration
+            .voters
+            .iter()
+            .map(|node| self.signers.get(node).copied());
+        let Some(members) = addresses.collect::<Option<BTreeSet<_>>>() else {
+            return;
+        };
+        if self.committee.members.is_empty() {
+            self.committee = self.committee.next(members);
+        } else if self.pending.is_none() && members != self.committee.members {
+            let signatures = Vec::new();
+            self.pending = Some(Handover {
+                members,
+                signatures,
+            });
+        }
+    }
+
+    pub(crate) fn load(reader: &dyn Reader) -> Result<Self, MachineError> {
+        match reader.get(STATE_KEY)? {
+            None => Ok(Self::default()),
+            Some(bytes) => Self::decode(bytes).map_err(malformed("state of attestation")),
+        }
+    }
+
+    fn encode(&self) -> Vec<u8> {
+        let mut out = Vec::new();
+        put_optional_bytes(&mut out, self.prefix.as_deref());
+        out.put_u128_le(self.cluster);
+        put_len(&mut out, self.signers.len());
+        for (&node, address) in &self.signers {
+            out.put_u64_le(node);
+            out.put_slice(address);
+        }
+        put_len(&mut out, self.lost_keys.len());
+        self.lost_keys.iter().for_each(|&node| out.put_u64_le(node));
+        out.put_u64_le(self.committee.epoch);
+        put_members(&mut out, &self.committee.members);
+        put_len(&mut out, self.pending.iter().len());
+        self.pending
+            .iter()
+            .for_each(|handover| put_handover(&mut out, handover));
+        put_len(&mut out, self.handovers.len());
+        for (&epoch, handover) in &self.handovers {
+            out.put_u64_le(epoch);
+            put_handover(&mut out, handover);
+        }
+        out
+    }
+
+    fn decode(bytes: Bytes) -> Result<Self, Malformed> {
+        let mut decoder = Decoder(bytes);
+        let state = Self {
+            prefix: decoder.optional_bytes()?,
+            cluster: decoder.u128()?,
+            signers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, it.array()?)))?),
+            lost_keys: BTreeSet::from_iter(decoder.many(Decoder::u64)?),
+            committee: Committee {
+                epoch: decoder.u64()?,
+                members: members(&mut decoder)?,
+            },
+            pending: decoder.many(handover)?.pop(),
+            handovers: BTreeMap::from_iter(decoder.many(|it| Ok((it.u64()?, handover(it)?)))?),
+        };
+        decoder.end()?;
+        Ok(state)
+    }
+}
+
+fn has_quorum<'a>(
+    members: &BTreeSet<Address>,
+    available: impl Iterator<Item = &'a Address>,
+) -> bool {
+    let available: BTreeSet<_> = available.copied().collect();
+    members.intersection(&available).count() >= quorum(members.len())
+}
+
+fn put_members(out: &mut Vec<u8>, members: &BTreeSet<Address>) {
+    put_len(out, members.len());
+    out.extend(members.iter().flatten());
+}
+
+fn members(decoder: &mut Decoder) -> Result<BTreeSet<Address>, Malformed> {
+    decoder.many(Decoder::array).map(BTreeSet::from_iter)
+}
+
+fn put_handover(out: &mut Vec<u8>, handover: &Handover) {
+    put_members(out, &handover.members);
+    put_len(out, handover.signatures.len());
+    for (signer, signature) in &handover.signatures {
+        out.put_slice(signer);
+        out.put_slice(&signature.0);
+    }
+}
+
+fn handover(decoder: &mut Decoder) -> Result<Handover, Malformed> {
+    Ok(Handover {
+        members: members(decoder)?,
+        signatures: decoder.many(|it| Ok((it.array()?, Signature(it.array()?))))?,
+    })
+}
+
+/// The messages of the latest claims, each with its log index, in ascending order. They are lost when the server restarts.
+pub(crate) type RecentClaims = VecDeque<(Index, Hash)>;
+
+impl Machine {
+    /// Returns the state of attestation at the last applied entry.
+    #[must_use]
+    pub fn attestation(&self) -> &Arc<Attestation> {
+        &self.attestation
+    }
+
+    /// Returns the message of the claim that the log entry `index` has created, if this server still knows it.
+    #[must_use]
+    pub fn claim_message(&self, index: Index) -> Option<Hash> {
+        let position = self.claims.binary_search_by_key(&index, |claim| claim.0);
+        position.ok().map(|position| self.claims[position].1)
+    }
+
+    /// Applies a log entry that turns attestation on or off.
+    pub(crate) fn set_prefix(
+        &mut self,
+        prefix: Option<Bytes>,
+        cluster: u128,
+        members: Configuration,
+        batch: &mut Batch,
+    ) {
+        self.own.configuration = members;
+        self.change_attestation(batch, |state| {
+            (state.prefix, state.cluster) = (prefix, cluster);
+        });
+    }
+
+    /// Applies `change` to the state of attestation, and lets the committee follow the voters.
+    pub(crate) fn change_attestation(
+        &mut self,
+        batch: &mut Batch,
+        change: impl FnOnce(&mut Attestation),
+    ) {
+        let mut state = Attestation::clone(&self.attestation);
+        change(&mut state);
+        state.follow(&self.own.configuration);
+        if state.prefix != self.attestation.prefix {
+            self.claims = RecentClaims::new();
+        }
+        if state != *self.attestation {
+            batch.put(STATE_KEY, state.encode());
+            self.attestation = Arc::new(state);
+        }
+    }
+
+    /// Executes the request of server `node` in the log entry `index`.
+    pub(crate) fn attest(
+        &mut self,
+        request: AttestRequest,
+        (node, index): (NodeId, Index),
+        reader: &dyn Reader,
+        batch: &mut Batch,
+    ) -> Result<Reply, MachineError> {
+        match request {
+            AttestRequest::Claim(key) => return self.claim(key, index, reader),
+            AttestRequest::Register(address) => self.change_attestation(batch, |state| {
+                if *state.signers.entry(node).or_insert(address) == address {
+                    state.lost_keys.remove(&node);
+                }
+            }),
+            AttestRequest::KeyLost => {
+                self.change_attestation(batch, |state| state.lost_keys.extend([node]));
+            }
+            AttestRequest::Approve(epoch, signature) => {
+                self.change_attestation(batch, |state| state.approve(node, epoch, signature));
+            }
+        }
+        Ok(Reply::OK)
+    }
+
+    fn claim(
+        &mut self,
+        key: Bytes,
+        index: Index,
+        reader: &dyn Reader,
+    ) -> Result<Reply, MachineError> {
+        let context = self
+            .own
+            .moment(&self.local)
+            .context(reader, Database::default());
+        let read = |name: &'static str| {
+            let args = [name.into(), key.clone()];
+            let command = Command::parse(&args).expect("the command has one argument");
+            commands::execute(&command, &context, &mut Batch::new())
+        };
+        let fits = |reply| matches!(reply, Reply::Integer(len) if len <= MAX_ATTESTED_BYTES as i64);
+        if let Err(refusal) = self.attestation.admit(&key) {
+            return Ok(refusal);
+        }
+        // Release 0.1 stored even the largest value in one record, and STRLEN would read all of it.
+        let head = Database::default().value_key(&key);
+        let head_bytes = match reader.known_len(&head) {
+            Some(len) => len,
+            None => reader.get(&head)?.map_or(0, |head| head.len()),
+        };
+        if head_bytes > MAX_ATTESTED_BYTES + VALUE_OVERHEAD_BYTES || !fits(read("STRLEN")?) {
+            return Ok(Reply::error(format!(
+                "ERR only values of up to {MAX_ATTESTED_BYTES} bytes can be attested: store the hash of a longer value"
+            )));
+        }
+        let value = match read("GET")? {
+            Reply::Bulk(value) => Some(value),
+            Reply::Null => None,
+            error => return Ok(error),
+        };
+        let committee = &self.attestation.committee;
+        let claim = Claim {
+            epoch: committee.epoch,
+            index,
+            time_ms: self.own.moment(&self.local).now.unix_ms(),
+            key,
+            value,
+        };
+        if self.claims.len() == KEPT_CLAIMS {
+            self.claims.pop_front();
+        }
+        self.claims.push_back((index, claim.message(committee)));
+        Ok(claim.to_reply())
+    }
+}
+
+impl Replica {
+    /// Returns a log entry's payload that turns attestation off, unless it is certainly off. A cluster that gets a new id needs this entry,
+    /// because the state contains the old id. `members` are the members at the entry.
+    #[must_use]
+    pub fn end_of_attestation(&self, members: Configuration) -> Option<Payload> {
+        let switches = |entry: &Entry| match &entry.payload {
+            Payload::Command(command) => {
+                Record::decode(command).is_ok_and(|record| matches!(record.body, Body::Attest(..)))
+            }
+            _ => false,
+        };
+        let may_be_on =
+            self.machine.attestation.prefix.is_some() || self.core.entries().any(switches);
+        let body = Body::Attest(None, 0, members);
+        may_be_on.then(|| Payload::Command(Record { stamp_ms: 0, body }.encode()))
+    }
+}
+
+/// The error reply to ATTEST while attestation is off.
+pub const ATTESTATION_IS_OFF: &str =
+    "ERR attestation is off: turn it on with `kvs-admin cluster attest --prefix PREFIX`";
+
+#[cfg(test)]
+mod tests {
+    use storage::Engine;
+    use storage::file::fault::{Fault, FaultFs, Operation};
+    use storage::kvs::{LogEngine, Options};
+
+    use super::*;
+
+    #[test]
+    fn long_value_of_release_0_1_is_refused_without_reading_it() {
+        let disk = FaultFs::new();
+        let options = Options {
+            files: Arc::new(disk.clone()),
+            background: false,
+            ..Options::small()
+        };
+        let engine = Arc::new(LogEngine::open(std::path::Path::new("/state"), options).unwrap());
+        let (members, mut batch) = (Configuration::of_voters([1]), Batch::new());
+        let mut machine = Machine::open(engine.clone(), &members).unwrap();
+        machine.set_prefix(Some(Bytes::new()), 1, members, &mut batch);
+        commands::keyspace::set(&mut batch, b"long", &vec![0; 200_000], None);
+        commands::keyspace::set(
+            &mut batch,
+            b"short",
+            &[0; MAX_ATTESTED_BYTES],
+            Some(1 << 60),
+        );
+        engine.write(&batch).unwrap();
+        let mut claim = |key: &'static str| machine.claim(key.into(), 1, &*engine);
+        assert!(matches!(claim("short"), Ok(Reply::Array(_))));
+        disk.fail_from(1, Fault::Io, |it| matches!(it, Operation::Read { .. }));
+        assert!(matches!(claim("long"), Ok(Reply::Error(_))));
+        claim("short").unwrap_err();
+    }
+}

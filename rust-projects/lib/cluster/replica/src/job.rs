@@ -1,0 +1,187 @@
+//! Executes scripts and watched transactions on a snapshot of the leader's state. The module `scripts` decides when they run.
+
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use commands::{LocalState, Overlay, Scripts};
+use raft::{Index, LogId};
+use resp::{Protocol, Reply};
+use storage::{Batch, Reader};
+
+use crate::decide::{self, Bounds, Moment, op_bytes};
+use crate::machine::{Machine, MachineError, MachineMetadata};
+use crate::record::{Request, RequestId};
+use crate::watches::{self, KnownWatches};
+
+/// Maximum size of the changes and replies of one request. They are one log entry, which must fit into one message between servers.
+const MAX_ENTRY_BYTES: usize = 32 << 20;
+/// Maximum size of a change in a log entry, without its key and value.
+const OP_OVERHEAD_BYTES: usize = 11;
+/// When a job has run scripts for this long, it leaves its remaining requests to the next job, so that the waiting writes can continue.
+const JOB_TIME: Duration = Duration::from_millis(20);
+/// When a job has read and written this many bytes, it leaves its remaining requests to the next job.
+const JOB_BYTES: usize = 8 << 20;
+
+/// The result of a request that the leader has executed, as it is stored in the log.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Executed {
+    pub(crate) batch: Batch,
+    /// An array with the reply to each command, in RESP3. If the request was not executed, one reply that is valid for all its commands.
+    pub(crate) replies: Bytes,
+    /// The log indexes of the WATCH commands that this request ends.
+    pub(crate) watches: Vec<Index>,
+}
+
+/// Requests that the leader must execute, and the state that they need.
+pub struct Job {
+    /// The state machine's own values at the time of the job.
+    own: MachineMetadata,
+    view: Box<dyn Reader + Send + Sync>,
+    local: Arc<LocalState>,
+    watches: KnownWatches,
+    /// See [`Bounds::read_replies`].
+    read_replies: usize,
+    /// `None` for a request that was sent again after it was executed.
+    requests: Vec<Option<Request>>,
+    /// See [`Moment::demand`].
+    demand: Weak<()>,
+}
+
+impl std::fmt::Debug for Job {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Job")
+            .field("base", &self.own.applied)
+            .finish_non_exhaustive()
+    }
+}
+
+/// The results of a [`Job`], for [`crate::Event::Executed`].
+#[derive(Debug)]
+pub struct JobResult {
+    /// The last log entry in the state on which the requests were executed.
+    pub(crate) base: LogId,
+    /// The time at which the requests were executed. Their log entries must have this time: otherwise a key could expire between two requests.
+    pub(crate) stamp_ms: u64,
+    /// The results of the first requests of the job, at least one.
+    pub(crate) executed: Vec<Option<Executed>>,
+}
+
+impl Job {
+    pub(crate) fn new<'a>(
+        machine: &Machine,
+        stamp_ms: u64,
+        requests: impl Iterator<Item = (RequestId, &'a Request)>,
+        demand: Weak<()>,
+    ) -> Result<Self, MachineError> {
+        // Skip exactly the requests that the state machine would skip, because later requests see the changes of earlier ones.
+        let mut own = machine.own.clone();
+        let requests: Vec<_> = requests
+            .map(|(origin, request)| own.sessions.admit(&origin).then(|| request.clone()))
+            .collect();
+        own.pass(stamp_ms);
+        let ids = requests.iter().flatten().filter_map(watches::ids).flatten();
+        Ok(Self {
+            view: machine.engine.snapshot()?,
+            local: Arc::clone(&machine.local),
+            watches: machine.watches.copy(ids, own.moment(&machine.local).now),
+            read_replies: machine.bounds.read_replies,
+            own,
+            requests,
+            demand,
+        })
+    }
+
+    /// Executes the requests in order. Changes nothing but the interpreter.
+    #[must_use]
+    pub fn run(mut self, scripts: &dyn Scripts) -> JobResult {
+        let moment = Moment {
+            scripts: Some(scripts),
+            demand: Some(&self.demand),
+            ..self.own.moment(&self.local)
+        };
+        let mut overlay = Overlay::new(&*self.view);
+        let (mut time, mut bytes, mut executed) = (Duration::ZERO, 0, Vec::new());
+        for request in &self.requests {
+            executed.push(request.as_ref().map(|request| {
+                let watches = watches::ids(request).unwrap_or_default();
+                let result = match watches
+                    .iter()
+                    .all(|&id| self.watches.unchanged(id, moment.now).is_some())
+                {
+                    true => execute(request, &overlay, moment, self.read_replies, &mut bytes),
+                    false => Err(Reply::Null),
+                };
+                let (batch, replies) =
+                    result.unwrap_or_else(|reply| (Batch::new(), encode(&reply)));
+                overlay.apply(batch.ops());
+                self.watches.touch(batch.ops());
+                Executed {
+                    batch,
+                    replies,
+                    watches,
+                }
+            }));
+            time += scripts.end_request();
+            if time >= JOB_TIME || bytes >= JOB_BYTES {
+                break;
+            }
+        }
+        JobResult {
+            base: self.own.applied,
+            stamp_ms: moment.now.steady_ms,
+            executed,
+        }
+    }
+}
+
+/// Returns the changes and the encoded replies of a request, or an error reply for the whole request. Adds the bytes read and written to `work`.
+fn execute(
+    request: &Request,
+    reader: &dyn Reader,
+    moment: Moment<'_>,
+    read_replies: usize,
+    work: &mut usize,
+) -> Result<(Batch, Bytes), Reply> {
+    let mut batch = Batch::new();
+    // This only limits the memory. The check below refuses the request as a whole.
+    let bounds = Bounds {
+        written: 2 * MAX_ENTRY_BYTES,
+        read_replies,
+        ..Bounds::default()
+    };
+    let run = || decide::apply(request, reader, moment, bounds, true, &mut batch);
+    // The leader waits for the job's result, so even a panic in the interpreter must give one.
+    let mut decided = catch_unwind(AssertUnwindSafe(run))
+        .map_err(|_| {
+            Reply::error("ERR internal error; nothing was done, see the leader's log output")
+        })?
+        .map_err(|error| Reply::error(format!("ERR {error}; nothing was done")))?;
+    if let (Some(_), Some(last)) = (watches::ids(request), decided.replies.last_mut()) {
+        *last = Reply::OK;
+    }
+    let replies = Reply::Array(decided.replies);
+    let written: usize = batch
+        .ops()
+        .iter()
+        .map(|op| OP_OVERHEAD_BYTES + op_bytes(op))
+        .sum();
+    *work += decided.read_bytes + written;
+    let fits = |bytes: usize| written + bytes <= MAX_ENTRY_BYTES;
+    match fits(replies.memory_bytes()).then(|| encode(&replies)) {
+        Some(encoded) if fits(encoded.len()) => {
+            *work += encoded.len();
+            Ok((batch, encoded))
+        }
+        _ => Err(Reply::error(format!(
+            "ERR the commands would write and return more than {MAX_ENTRY_BYTES} bytes; nothing was done, send fewer commands at a time"
+        ))),
+    }
+}
+
+fn encode(reply: &Reply) -> Bytes {
+    let mut bytes = Vec::new();
+    reply.encode(Protocol::Resp3, &mut bytes);
+    bytes.into()
+}

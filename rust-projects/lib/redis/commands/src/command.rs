@@ -1,0 +1,443 @@
+//! The table of commands, and the look-up of a command by name.
+
+use std::borrow::Cow;
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use crate::error::{Outcome, Stop, settle};
+use crate::{
+    Context, Database, Result, Version, counters, expiry, generic, inspect, scan, strings,
+};
+
+/// A function that executes one command and adds its changes to the batch. The arguments begin with the command's name, and their number is already
+/// checked.
+type Run = fn(&[Bytes], &Context<'_>, &mut Batch) -> Outcome;
+
+/// The effect of a command on the data.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum CommandKind {
+    /// The command only reads data.
+    Read,
+    /// The command may write data.
+    Write,
+    /// The command runs or stores a script, and may write data; [`crate::Scripts`] executes it.
+    Script,
+    /// The command concerns only the connection; [`crate::Session`] executes it.
+    Connection,
+}
+
+/// The properties of a command that do not depend on its arguments.
+pub(crate) struct Spec {
+    /// Name in capitals.
+    pub(crate) name: &'static str,
+    /// Number of arguments including the name. A negative number is a minimum.
+    pub(crate) arity: i8,
+    pub(crate) flow: CommandKind,
+    /// Position of the first key among the arguments, position of the last key, and distance between two keys, as in Redis' COMMAND. A negative
+    /// position is counted from the end. All three are 0 if the command has no keys.
+    pub(crate) keys: (i8, i8, i8),
+    /// True if the first argument is one of the subcommands in `syntax.txt`.
+    pub(crate) has_subcommands: bool,
+    /// The first version that has this command.
+    since: Version,
+    run: Run,
+}
+
+impl Spec {
+    const fn with_subcommands(self) -> Self {
+        Self {
+            has_subcommands: true,
+            ..self
+        }
+    }
+
+    const fn since(self, since: Version) -> Self {
+        Self { since, ..self }
+    }
+}
+
+const NO_KEYS: (i8, i8, i8) = (0, 0, 0);
+const ONE_KEY: (i8, i8, i8) = (1, 1, 1);
+const TWO_KEYS: (i8, i8, i8) = (1, 2, 1);
+const ALL_KEYS: (i8, i8, i8) = (1, -1, 1);
+const KEY_VALUE_PAIRS: (i8, i8, i8) = (1, -1, 2);
+
+const fn read(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+    Spec {
+        name,
+        arity,
+        flow: CommandKind::Read,
+        keys,
+        has_subcommands: false,
+        since: Version::V0_1,
+        run,
+    }
+}
+
+const fn write(name: &'static str, arity: i8, keys: (i8, i8, i8), run: Run) -> Spec {
+    Spec {
+        flow: CommandKind::Write,
+        ..read(name, arity, keys, run)
+    }
+}
+
+const fn script(name: &'static str, arity: i8) -> Spec {
+    Spec {
+        flow: CommandKind::Script,
+        ..read(name, arity, NO_KEYS, crate::scripts::run).since(Version::V0_2)
+    }
+}
+
+const fn connection(name: &'static str, arity: i8, keys: (i8, i8, i8)) -> Spec {
+    Spec {
+        flow: CommandKind::Connection,
+        ..read(name, arity, keys, not_here)
+    }
+}
+
+/// All commands, sorted by name. Each command also needs a line in `syntax.txt`.
+pub(crate) static COMMANDS: &[Spec] = &[
+    write("APPEND", 3, ONE_KEY, strings::append),
+    connection("ATTEST", -2, NO_KEYS).with_subcommands(),
+    connection("AUTH", -2, NO_KEYS),
+    connection("BGSAVE", -1, NO_KEYS),
+    connection("CLIENT", -2, NO_KEYS).with_subcommands(),
+    connection("CLUSTER", -2, NO_KEYS).with_subcommands(),
+    connection("COMMAND", -1, NO_KEYS).with_subcommands(),
+    connection("CONFIG", -2, NO_KEYS).with_subcommands(),
+    write("COPY", -3, TWO_KEYS, generic::copy).since(Version::V0_2),
+    read("DBSIZE", 1, NO_KEYS, generic::dbsize),
+    write("DECR", 2, ONE_KEY, counters::decr),
+    write("DECRBY", 3, ONE_KEY, counters::decrby),
+    write("DEL", -2, ALL_KEYS, generic::del),
+    write("DELEX", -2, ONE_KEY, strings::delex).since(Version::V0_2),
+    write("DELIFEQ", 3, ONE_KEY, strings::delifeq).since(Version::V0_2),
+    connection("DISCARD", 1, NO_KEYS),
+    read("ECHO", 2, NO_KEYS, generic::echo),
+    script("EVAL", -3),
+    script("EVALSHA", -3),
+    script("EVALSHA_RO", -3),
+    script("EVAL_RO", -3),
+    connection("EXEC", 1, NO_KEYS),
+    read("EXISTS", -2, ALL_KEYS, generic::exists),
+    write("EXPIRE", -3, ONE_KEY, expiry::expire),
+    write("EXPIREAT", -3, ONE_KEY, expiry::expireat),
+    read("EXPIRETIME", 2, ONE_KEY, expiry::expiretime),
+    write("FLUSHALL", -1, NO_KEYS, generic::flushall),
+    write("FLUSHDB", -1, NO_KEYS, generic::flushdb),
+    read("GET", 2, ONE_KEY, strings::get),
+    read("GETBIT", 3, ONE_KEY, strings::getbit).since(Version::V0_2),
+    write("GETDEL", 2, ONE_KEY, strings::getdel),
+    write("GETEX", -2, ONE_KEY, strings::getex),
+    read("GETRANGE", 4, ONE_KEY, strings::getrange),
+    write("GETSET", 3, ONE_KEY, strings::getset),
+    connection("HELLO", -1, NO_KEYS),
+    write("INCR", 2, ONE_KEY, counters::incr),
+    write("INCRBY", 3, ONE_KEY, counters::incrby),
+    write("INCRBYFLOAT", 3, ONE_KEY, counters::incrbyfloat),
+    connection("INFO", -1, NO_KEYS),
+    read("KEYS", 2, NO_KEYS, scan::keys),
+    connection("LASTSAVE", 1, NO_KEYS),
+    read("MEMORY", -2, NO_KEYS, inspect::memory)
+        .since(Version::V0_2)
+        .with_subcommands(),
+    read("MGET", -2, ALL_KEYS, strings::mget),
+    connection("MONITOR", 1, NO_KEYS),
+    write("MSET", -3, KEY_VALUE_PAIRS, strings::mset),
+    write("MSETNX", -3, KEY_VALUE_PAIRS, strings::msetnx),
+    connection("MULTI", 1, NO_KEYS),
+    read("OBJECT", -2, NO_KEYS, inspect::object)
+        .since(Version::V0_2)
+        .with_subcommands(),
+    write("PERSIST", 2, ONE_KEY, expiry::persist),
+    write("PEXPIRE", -3, ONE_KEY, expiry::pexpire),
+    write("PEXPIREAT", -3, ONE_KEY, expiry::pexpireat),
+    read("PEXPIRETIME", 2, ONE_KEY, expiry::pexpiretime),
+    read("PING", -1, NO_KEYS, generic::ping),
+    write("PSETEX", 4, ONE_KEY, strings::psetex),
+    connection("PSUBSCRIBE", -2, NO_KEYS),
+    read("PTTL", 2, ONE_KEY, expiry::pttl),
+    connection("PUNSUBSCRIBE", -1, NO_KEYS),
+    connection("QUIT", -1, NO_KEYS),
+    read("RANDOMKEY", 1, NO_KEYS, inspect::randomkey).since(Version::V0_2),
+    connection("READONLY", 1, NO_KEYS),
+    connection("READWRITE", 1, NO_KEYS),
+    write("RENAME", 3, TWO_KEYS, generic::rename).since(Version::V0_2),
+    write("RENAMENX", 3, TWO_KEYS, generic::renamenx).since(Version::V0_2),
+    connection("RESET", 1, NO_KEYS),
+    connection("ROLE", 1, NO_KEYS),
+    read("SCAN", -2, NO_KEYS, scan::scan),
+    script("SCRIPT", -2).with_subcommands(),
+    Spec {
+        run: generic::select,
+        ..connection("SELECT", 2, NO_KEYS)
+    },
+    connection("SENTINEL", -2, NO_KEYS).with_subcommands(),
+    write("SET", -3, ONE_KEY, strings::set),
+    write("SETBIT", 4, ONE_KEY, strings::setbit).since(Version::V0_2),
+    write("SETEX", 4, ONE_KEY, strings::setex),
+    write("SETNX", 3, ONE_KEY, strings::setnx),
+    write("SETRANGE", 4, ONE_KEY, strings::setrange),
+    connection("SLOWLOG", -2, NO_KEYS).with_subcommands(),
+    read("STRLEN", 2, ONE_KEY, strings::strlen),
+    connection("SUBSCRIBE", -2, NO_KEYS),
+    read("TIME", 1, NO_KEYS, inspect::time).since(Version::V0_2),
+    read("TOUCH", -2, ALL_KEYS, generic::touch),
+    read("TTL", 2, ONE_KEY, expiry::ttl),
+    read("TYPE", 2, ONE_KEY, generic::type_of),
+    write("UNLINK", -2, ALL_KEYS, generic::del),
+    connection("UNSUBSCRIBE", -1, NO_KEYS),
+    connection("UNWATCH", 1, NO_KEYS),
+    connection("WATCH", -2, ALL_KEYS).since(Version::V0_2),
+];
+
+/// The position of a command in the table of all commands. It may change between releases.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct CommandId(usize);
+
+impl CommandId {
+    /// Returns the ids of all commands, in ascending order.
+    pub fn all() -> impl Iterator<Item = Self> {
+        (0..COMMANDS.len()).map(Self)
+    }
+
+    /// Returns the position, counted from 0.
+    pub fn index(self) -> usize {
+        self.0
+    }
+
+    /// Returns the name of the command as it appears in statistics.
+    pub fn lowercase_name(self) -> String {
+        COMMANDS[self.0].name.to_ascii_lowercase()
+    }
+}
+
+/// A command with a known name and a valid number of arguments. As in Redis, the options are checked only when the command is executed.
+#[derive(Clone, Copy)]
+pub struct Command<'a> {
+    pub(crate) spec: &'static Spec,
+    pub(crate) args: &'a [Bytes],
+}
+
+impl<'a> Command<'a> {
+    /// Finds the command for `args`, which begin with its name.
+    ///
+    /// # Errors
+    /// The error reply for an unknown command or a wrong number of arguments.
+    #[inline]
+    pub fn parse(args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
+        let name = args.first().map_or(&b""[..], |name| &name[..]);
+        let Some(spec) = find(name) else {
+            return Err(unknown_command(args));
+        };
+        let wanted = usize::from(spec.arity.unsigned_abs());
+        let fits = if spec.arity < 0 {
+            args.len() >= wanted
+        } else {
+            args.len() == wanted
+        };
+        if !fits {
+            return Err(wrong_arity(&spec.name.to_ascii_lowercase()));
+        }
+        Ok(Self { spec, args })
+    }
+
+    /// Returns whether a command has this name, ignoring case.
+    pub fn exists(name: &[u8]) -> bool {
+        find(name).is_some()
+    }
+
+    /// Returns the position of the command in the table of all commands.
+    pub fn id(&self) -> CommandId {
+        let position = COMMANDS.element_offset(self.spec);
+        CommandId(position.expect("every command comes from the table"))
+    }
+
+    /// Returns the name in capitals.
+    pub fn name(&self) -> &'static str {
+        self.spec.name
+    }
+
+    /// Returns the command's effect on the data.
+    pub fn flow(&self) -> CommandKind {
+        self.spec.flow
+    }
+
+    /// Returns whether the command may write.
+    pub fn is_write(&self) -> bool {
+        matches!(self.spec.flow, CommandKind::Write | CommandKind::Script)
+    }
+
+    /// Returns true for the write commands that do more than remove keys, change their expiry, or give them a name that is not longer.
+    fn adds_data(&self) -> bool {
+        if matches!(self.name(), "RENAME" | "RENAMENX") {
+            return self.args[2].len() > self.args[1].len();
+        }
+        self.flow() == CommandKind::Write
+            && !matches!(
+                self.name(),
+                "DEL"
+                    | "DELEX"
+                    | "DELIFEQ"
+                    | "EXPIRE"
+                    | "EXPIREAT"
+                    | "FLUSHALL"
+                    | "FLUSHDB"
+                    | "GETDEL"
+                    | "GETEX"
+                    | "PERSIST"
+                    | "PEXPIRE"
+                    | "PEXPIREAT"
+                    | "UNLINK"
+            )
+    }
+
+    /// Returns true for a *blind write*, whose reply does not depend on the old value: MSET, or SET without options. Whether it reads the old value
+    /// depends on the [`crate::LocalState`] of the server.
+    pub fn is_blind(&self) -> bool {
+        matches!((self.name(), self.args.len()), ("MSET", _) | ("SET", 3))
+    }
+
+    /// Returns the database for the next command: the one that a valid SELECT names, otherwise that of `context`.
+    pub fn database_after(&self, context: &Context<'_>) -> Database {
+        self.selected(context.version).unwrap_or(context.database)
+    }
+
+    /// Returns the database that this command selects, or `None` if it is not a valid SELECT at `version`.
+    pub fn selected(&self, version: Version) -> Option<Database> {
+        let index = self.args.get(1).filter(|_| self.name() == "SELECT")?;
+        generic::database(index, version).ok()
+    }
+
+    /// Returns the keys among the arguments. Commands over the whole keyspace, such as KEYS and FLUSHDB, have none.
+    pub fn keys(&self) -> impl Iterator<Item = &'a Bytes> + use<'a> {
+        let (first, last, step) = self.spec.keys;
+        let end = match last {
+            0 => 0,
+            last if last < 0 => self.args.len(),
+            last => usize::from(last.unsigned_abs()) + 1,
+        };
+        let (first, step) = (usize::from(first.unsigned_abs()), step.unsigned_abs());
+        self.args[..end]
+            .iter()
+            .skip(first)
+            .step_by(usize::from(step).max(1))
+    }
+
+    pub(crate) fn run(&self, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+        if context.version < self.spec.since {
+            return Ok(self.spec.since.needed_for(self.spec.name));
+        }
+        if context.is_full && self.adds_data() {
+            return Ok(Reply::error(crate::OUT_OF_MEMORY));
+        }
+        let before = batch.len();
+        let outcome = (self.spec.run)(self.args, context, batch);
+        if outcome.is_err() {
+            batch.truncate(before);
+        }
+        settle(outcome)
+    }
+}
+
+/// Returns the command called `name`, ignoring case.
+#[inline]
+pub(crate) fn find(name: &[u8]) -> Option<&'static Spec> {
+    let letter = usize::from(name.first()?.to_ascii_uppercase().checked_sub(b'A')?);
+    let end = *LETTER_STARTS.get(letter + 1)?;
+    COMMANDS[LETTER_STARTS[letter]..end].iter().find(|spec| {
+        spec.name.len() == name.len()
+            && spec
+                .name
+                .bytes()
+                .zip(name)
+                .all(|(own, other)| own == other.to_ascii_uppercase())
+    })
+}
+
+/// For each letter from A to Z, the position in [`COMMANDS`] at which the names with this first letter begin. The last item is the end of the table.
+static LETTER_STARTS: [usize; 27] = {
+    let mut starts = [0; 27];
+    let mut letter = 0;
+    while letter < 26 {
+        let mut end = starts[letter];
+        while end < COMMANDS.len() && COMMANDS[end].name.as_bytes()[0] == b'A' + letter as u8 {
+            end += 1;
+        }
+        letter += 1;
+        starts[letter] = end;
+    }
+    assert!(
+        starts[26] == COMMANDS.len(),
+        "COMMANDS must be sorted by first letter"
+    );
+    starts
+};
+
+/// Returns the error for a wrong number of arguments. `name` is in lower case; subcommands look like `client|setname`.
+pub(crate) fn wrong_arity(name: &str) -> Reply {
+    Reply::error(format!(
+        "ERR wrong number of arguments for '{name}' command"
+    ))
+}
+
+/// Maximum number of bytes of a request that an error message repeats.
+const MAX_QUOTED_BYTES: usize = 128;
+
+fn unknown_command(args: &[Bytes]) -> Reply {
+    let name = args.first().map_or(&b""[..], |name| &name[..]);
+    let mut message = b"ERR unknown command '".to_vec();
+    message.extend(quoted(name, MAX_QUOTED_BYTES));
+    message.extend(b"', with args beginning with: ");
+    let before = message.len();
+    for arg in args.iter().skip(1) {
+        let used = message.len() - before;
+        if used >= MAX_QUOTED_BYTES {
+            break;
+        }
+        message.push(b'\'');
+        message.extend(quoted(arg, MAX_QUOTED_BYTES - used));
+        message.extend(b"' ");
+    }
+    Reply::error(one_line(&message))
+}
+
+/// Returns the start of `bytes` up to the first zero byte, at most `max` bytes. Error messages of Redis also end there.
+pub(crate) fn quoted(bytes: &[u8], max: usize) -> &[u8] {
+    let end = bytes.len().min(max);
+    let end = bytes[..end]
+        .iter()
+        .position(|&byte| byte == 0)
+        .unwrap_or(end);
+    &bytes[..end]
+}
+
+/// Converts `bytes` to text for an error reply. Line breaks become spaces, because an error reply ends at the first line break.
+pub(crate) fn one_line(bytes: &[u8]) -> String {
+    short_text(bytes).replace(['\r', '\n'], " ")
+}
+
+/// Converts the first 512 bytes to text. Converting a whole argument could take several times as much memory as the argument.
+pub(crate) fn short_text(bytes: &[u8]) -> Cow<'_, str> {
+    String::from_utf8_lossy(&bytes[..bytes.len().min(4 * MAX_QUOTED_BYTES)])
+}
+
+/// Refuses a command about the connection, because [`crate::execute`] can't execute it: only [`crate::Session`] can.
+fn not_here(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+    Err(Stop::Refuse(Reply::error(format!(
+        "ERR {} needs a connection",
+        one_line(&args[0])
+    ))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_in_the_table_are_sorted_and_unique() {
+        assert!(COMMANDS.is_sorted_by(|one, next| one.name < next.name));
+    }
+}

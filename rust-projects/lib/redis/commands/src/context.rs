@@ -1,0 +1,83 @@
+//! The input for the execution of a command.
+
+use storage::{Limits, Reader};
+
+use crate::clock::{ABSOLUTE, StoreTime};
+use crate::error::{Outcome, STRING_TOO_LONG, Stop, refuse};
+use crate::keyspace::{self, Database};
+use crate::{LocalState, Version};
+
+/// The input for the execution of a command: the data, the time, and the limits.
+#[derive(Clone, Copy)]
+pub struct Context<'a> {
+    /// The stored data, including the effects of all earlier commands.
+    pub reader: &'a dyn Reader,
+    /// The version whose commands and storage format may be used.
+    pub version: Version,
+    /// The current time. Its steady time must not decrease from one command to the next.
+    pub now: StoreTime,
+    /// Limits of the engine to which the changes are written. A command with a longer key or value gets an error reply.
+    pub limits: Limits,
+    /// The interpreter for scripts. Without one, scripts get an error reply.
+    pub scripts: Option<&'a dyn crate::Scripts>,
+    /// Maximum memory of a reply, in bytes. A command with a larger reply is refused and changes nothing, so all replicas of the data need the same
+    /// value.
+    pub max_reply_bytes: usize,
+    /// True if the data exceeds the memory limit, and no key can be evicted. Commands that add data are then refused.
+    pub is_full: bool,
+    /// The selected database. [`crate::Session::handle`] replaces it by the database of its connection.
+    pub database: Database,
+    /// The state that the server keeps in memory for this data.
+    pub local: &'a LocalState,
+}
+
+impl Context<'_> {
+    /// Returns the expiry time to store for `ms` milliseconds, counted from 1970 if `is_absolute` and from now otherwise. Returns `None` if the time
+    /// does not fit into an `i64`.
+    pub(crate) fn expiry(&self, ms: i64, is_absolute: bool) -> Option<u64> {
+        let (base_ms, flag) = match (is_absolute, self.version) {
+            (false, _) => (self.now.steady_ms, 0),
+            (true, Version::V0_1) => (0, 0),
+            (true, _) => (0, ABSOLUTE),
+        };
+        let at = ms.checked_add_unsigned(base_ms)?;
+        Some(at.max(0).cast_unsigned() | flag)
+    }
+
+    pub(crate) fn in_database(self, database: Database) -> Self {
+        Self { database, ..self }
+    }
+
+    /// Refuses the command if `key` is too long for the engine.
+    pub(crate) fn check_key(&self, key: &[u8]) -> Outcome<()> {
+        let max = self
+            .limits
+            .key_bytes
+            .saturating_sub(keyspace::KEY_OVERHEAD_BYTES);
+        if key.len() > max {
+            return Err(Stop::Refuse(resp::Reply::error(format!(
+                "ERR the key is {} bytes long, the limit is {max}",
+                key.len()
+            ))));
+        }
+        Ok(())
+    }
+
+    /// Refuses the command if a value of `len` bytes is too long for the engine.
+    pub(crate) fn check_len(&self, len: u64) -> Outcome<()> {
+        let max = self
+            .limits
+            .value_bytes
+            .saturating_sub(keyspace::VALUE_OVERHEAD_BYTES);
+        if len > max as u64 {
+            return refuse(STRING_TOO_LONG);
+        }
+        Ok(())
+    }
+
+    /// Refuses the command if `key` or `value` is too long for the engine.
+    pub(crate) fn check(&self, key: &[u8], value: &[u8]) -> Outcome<()> {
+        self.check_key(key)?;
+        self.check_len(value.len() as u64)
+    }
+}

@@ -1,0 +1,102 @@
+//! Failures that prevent the execution of a command, such as damaged data.
+
+use resp::Reply;
+
+/// The result of executing a command.
+pub type Result<T> = std::result::Result<T, Error>;
+
+/// The reason why a command could not be executed.
+#[derive(Debug, Clone, thiserror::Error)]
+pub enum Error {
+    /// The engine failed to read.
+    #[error(transparent)]
+    Storage(#[from] storage::Error),
+    /// The time that the server has saved for its next start has the wrong length.
+    #[error("the saved time of the server has {len} bytes instead of 16; run `kvs-admin verify`")]
+    InvalidClock {
+        /// Length of the stored bytes.
+        len: usize,
+    },
+    /// A stored value has flags that this version does not know. Use the version that wrote it.
+    #[error(
+        "the value of key {key:?} has unknown flags {flags:#04x}: a newer version wrote it, use that version"
+    )]
+    UnknownFlags {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+        /// The flags byte found.
+        flags: u8,
+    },
+    /// A stored value is shorter than its own header.
+    #[error(
+        "the value of key {key:?} is {len} bytes long, shorter than its header; run `kvs-admin verify`"
+    )]
+    TruncatedValue {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+        /// Length of the stored bytes.
+        len: usize,
+    },
+    /// A part of a large value does not exist, for example because a repair has removed a damaged record.
+    #[error(
+        "a part of the value of key {key:?} is missing: set or delete the key, or restore a backup"
+    )]
+    MissingChunk {
+        /// The user key as text; invalid UTF-8 is replaced.
+        key: String,
+    },
+    /// A key in the expiry column is too short to contain a time.
+    #[error(
+        "an entry of the expiry column has only {len} bytes, too few for an expiry time; run `kvs-admin verify`"
+    )]
+    TruncatedExpiry {
+        /// Length of the entry's key in bytes.
+        len: usize,
+    },
+}
+
+impl Error {
+    /// Returns the error reply to send to the client.
+    pub fn to_reply(&self) -> Reply {
+        Reply::error(format!("ERR {self}"))
+    }
+}
+
+/// Reasons why a command ends early: an error reply, or a failure of the engine.
+pub(crate) enum Stop {
+    Refuse(Reply),
+    Fail(Error),
+}
+
+/// The outcome of one command.
+pub(crate) type Outcome<T = Reply> = std::result::Result<T, Stop>;
+
+/// Turns a refusal into an ordinary reply, and returns failures of the engine as errors.
+pub(crate) fn settle(outcome: Outcome) -> Result<Reply> {
+    match outcome {
+        Ok(reply) | Err(Stop::Refuse(reply)) => Ok(reply),
+        Err(Stop::Fail(error)) => Err(error),
+    }
+}
+
+impl From<Error> for Stop {
+    fn from(error: Error) -> Self {
+        Self::Fail(error)
+    }
+}
+
+impl From<storage::Error> for Stop {
+    fn from(error: storage::Error) -> Self {
+        Self::Fail(error.into())
+    }
+}
+
+/// Refuses a command with `message`, which begins with an error code.
+pub(crate) fn refuse<T>(message: &'static str) -> Outcome<T> {
+    Err(Stop::Refuse(Reply::error(message)))
+}
+
+pub(crate) const SYNTAX: &str = "ERR syntax error";
+pub(crate) const NOT_AN_INTEGER: &str = "ERR value is not an integer or out of range";
+pub(crate) const STRING_TOO_LONG: &str =
+    "ERR string exceeds maximum allowed size (proto-max-bulk-len)";

@@ -1,0 +1,181 @@
+//! Commands that work on keys of any type, and commands that use no data.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use resp::Reply;
+use storage::Batch;
+
+use crate::command::wrong_arity;
+use crate::error::{NOT_AN_INTEGER, Outcome, SYNTAX, Stop, refuse};
+use crate::keyspace::{self, Column, Head, Slot};
+use crate::number::parse_i64;
+use crate::options::upper;
+use crate::{Context, Database, Version};
+
+/// `PING [message]`: returns the message, or PONG.
+pub(crate) fn ping(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+    match args {
+        [_] => Ok(Reply::Simple("PONG".into())),
+        [_, message] => Ok(Reply::Bulk(message.clone())),
+        _ => Err(Stop::Refuse(wrong_arity("ping"))),
+    }
+}
+
+/// `ECHO message`: returns the message.
+pub(crate) fn echo(args: &[Bytes], _: &Context<'_>, _: &mut Batch) -> Outcome {
+    Ok(Reply::Bulk(args[1].clone()))
+}
+
+/// `DEL key ...`: removes the keys and returns the number of keys that existed.
+pub(crate) fn del(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let mut removed = 0;
+    for key in args[1..].iter().collect::<BTreeSet<_>>() {
+        removed += i64::from(Slot::read(context, key)?.remove(batch)?);
+    }
+    Ok(Reply::Integer(removed))
+}
+
+/// `EXISTS key ...`: returns the number of existing keys; a repeated key counts each time.
+pub(crate) fn exists(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    count_keys(&args[1..], |key| context.look_up(key))
+}
+
+/// `TOUCH key ...`: marks the keys as recently used, and returns the number of existing keys.
+pub(crate) fn touch(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    count_keys(&args[1..], |key| context.use_key(key))
+}
+
+/// Counts the keys that exist. Reads a repeated key only once, because a short request could otherwise read gigabytes.
+fn count_keys(keys: &[Bytes], read: impl Fn(&[u8]) -> crate::Result<Option<Head>>) -> Outcome {
+    let (mut known, mut count) = (BTreeMap::new(), 0);
+    for key in keys {
+        let exists = match known.get(key) {
+            Some(&exists) => exists,
+            None => read(key)?.is_some(),
+        };
+        known.insert(key, exists);
+        count += i64::from(exists);
+    }
+    Ok(Reply::Integer(count))
+}
+
+/// `TYPE key`: returns `string`, or `none` if there is no key.
+pub(crate) fn type_of(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let name = match context.look_up(&args[1])? {
+        Some(_) => "string",
+        None => "none",
+    };
+    Ok(Reply::Simple(name.into()))
+}
+
+/// `DBSIZE`: returns the number of keys.
+pub(crate) fn dbsize(_: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    let count = keyspace::count(context.reader, context.database, context.now)?.keys;
+    Ok(Reply::Integer(i64::try_from(count).unwrap_or(i64::MAX)))
+}
+
+/// `FLUSHDB [ASYNC | SYNC]`: removes all keys of the selected database. Both variants work in the same way.
+pub(crate) fn flushdb(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    match &args[1..] {
+        [] => {}
+        [mode] if mode.eq_ignore_ascii_case(b"ASYNC") || mode.eq_ignore_ascii_case(b"SYNC") => {}
+        _ => return refuse(SYNTAX),
+    }
+    let columns: &[Column] = match context.version {
+        Version::V0_1 => &[Column::Heads, Column::Expiry],
+        _ => &Column::ALL,
+    };
+    for &column in columns {
+        batch.delete_range(context.database.range(column));
+    }
+    Ok(Reply::OK)
+}
+
+/// `FLUSHALL [ASYNC | SYNC]`: removes all keys of all databases.
+pub(crate) fn flushall(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    if context.version > Version::V0_1 {
+        keyspace::clear_new_columns(batch);
+    }
+    flushdb(args, &context.in_database(Database::default()), batch)
+}
+
+/// `SELECT index`: checks the index. The caller switches to the database, see [`crate::Command::database_after`].
+pub(crate) fn select(args: &[Bytes], context: &Context<'_>, _: &mut Batch) -> Outcome {
+    database(&args[1], context.version).map_err(Stop::Refuse)?;
+    Ok(Reply::OK)
+}
+
+/// Parses the number of a database. The error is the reply for the client.
+pub(crate) fn database(index: &[u8], version: Version) -> Result<Database, Reply> {
+    let number = parse_i64(index).ok_or_else(|| Reply::error(NOT_AN_INTEGER))?;
+    match u8::try_from(number).ok().and_then(Database::new) {
+        None => Err(Reply::error("ERR DB index is out of range")),
+        Some(_) if version == Version::V0_1 && number != 0 => Err(Reply::error(
+            "ERR DB index is out of range: upgrade all nodes to version 0.2 first",
+        )),
+        Some(database) => Ok(database),
+    }
+}
+
+/// `RENAME key newkey`: gives a key a new name. Replaces an existing key with this name.
+pub(crate) fn rename(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    rename_key(args, context, batch, true).map(|_| Reply::OK)
+}
+
+/// `RENAMENX key newkey`: gives a key a new name if this name is unused. Returns 1 if the key was renamed, otherwise 0.
+pub(crate) fn renamenx(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    Ok(Reply::Integer(
+        rename_key(args, context, batch, false)?.into(),
+    ))
+}
+
+fn rename_key(
+    args: &[Bytes],
+    context: &Context<'_>,
+    batch: &mut Batch,
+    replaces: bool,
+) -> Outcome<bool> {
+    let source = Slot::read(context, &args[1])?;
+    if source.head().is_none() {
+        return refuse("ERR no such key");
+    }
+    context.check_key(&args[2])?;
+    let target = Slot::read(context, &args[2])?;
+    let renames = args[1] != args[2] && (replaces || target.head().is_none());
+    if renames {
+        target.take_from(batch, &source)?;
+    }
+    Ok(renames)
+}
+
+/// `COPY source destination [DB index] [REPLACE]`: copies the value and the expiry. Returns 1 if they were copied, otherwise 0.
+pub(crate) fn copy(args: &[Bytes], context: &Context<'_>, batch: &mut Batch) -> Outcome {
+    let (mut destination, mut replaces) = (*context, false);
+    let mut options = args[3..].iter();
+    while let Some(option) = options.next() {
+        match &upper(option)[..] {
+            b"REPLACE" => replaces = true,
+            b"DB" => match options.next() {
+                Some(index) => {
+                    destination.database =
+                        database(index, context.version).map_err(Stop::Refuse)?;
+                }
+                None => return refuse(SYNTAX),
+            },
+            _ => return refuse(SYNTAX),
+        }
+    }
+    if args[1] == args[2] && destination.database == context.database {
+        return refuse("ERR source and destination objects are the same");
+    }
+    context.check_key(&args[2])?;
+    let target = Slot::read(&destination, &args[2])?;
+    match context.get(&args[1])? {
+        Some(source) if replaces || target.head().is_none() => {
+            target.copy_from(batch, &source)?;
+            Ok(Reply::Integer(1))
+        }
+        _ => Ok(Reply::Integer(0)),
+    }
+}

@@ -1,0 +1,85 @@
+//! The commands of Redis, as pure functions over a [`storage::Reader`] and a given time.
+//!
+//! # What it is
+//!
+//! [`execute`] takes a command, the stored data and the time, and returns the reply and the changes as a [`storage::Batch`]. [`Session`] adds the
+//! state of a connection: protocol version, authentication, MULTI, WATCH. A single server and a replicated state machine use the same code.
+//!
+//! # What it guarantees
+//!
+//! The same command on the same data at the same time gives the same reply and the same batch on every machine: there is no clock, no randomness, no
+//! floating point and no unordered map. Only the replies of SCAN and RANDOMKEY depend on the [`LocalState`] of a server, and only the time limit
+//! of EXEC depends on [`SessionContext::clock`].
+//! Commands never see expired keys, even if these are still stored. If a command fails, the batch is unchanged.
+//!
+//! # Limits
+//!
+//! This crate does not write to the engine: the caller applies the batch, and must make its changes visible to the next command (through the engine,
+//! or through an [`Overlay`] on it). Strings are the only type.
+//!
+//! # How it works
+//!
+//! ```text
+//!   args --- Command::parse ---> spec + args --- execute(reader, now) ------> reply
+//!             name, arity                                             `-----> batch: put r"key" -> envelope
+//!                                                                                    put e"time key" -> ""
+//! ```
+//!
+//! [`keyspace`] describes the storage format, [`pairs`] the exchange format. `docs/commands.md` lists the commands and the differences from Redis.
+
+pub mod clock;
+mod command;
+mod context;
+mod counters;
+mod cursors;
+mod error;
+pub mod eviction;
+mod expiry;
+mod generic;
+mod glob;
+mod inspect;
+mod items;
+pub mod keyspace;
+mod local;
+pub mod lookups;
+mod number;
+mod options;
+mod overlay;
+pub mod pairs;
+pub mod plain;
+mod recency;
+mod scan;
+mod scripts;
+mod session;
+mod strings;
+mod syntax;
+mod version;
+mod watch;
+
+pub use command::{Command, CommandId, CommandKind};
+pub use context::Context;
+pub use error::{Error, Result};
+pub use keyspace::Database;
+pub use local::LocalState;
+pub use overlay::Overlay;
+pub use scripts::Scripts;
+pub use session::{
+    Admitted, Connections, Decision, Endpoint, ExecSize, ServerInfo, Session, SessionContext,
+    SessionSummary, Topology, can_be_slow, check_exec_time, overload_refusal,
+};
+pub use version::{REDIS_VERSION, Version};
+pub use watch::{WatchTable, Watches};
+
+use resp::Reply;
+use storage::Batch;
+
+/// Executes `command`: returns the reply, and appends the changes to `batch`. An error such as a wrong syntax or an overflow is also a reply.
+///
+/// # Errors
+/// Reading failed, or the stored data has an unknown format. The batch is then unchanged.
+pub fn execute(command: &Command<'_>, context: &Context<'_>, batch: &mut Batch) -> Result<Reply> {
+    command.run(context, batch)
+}
+
+/// The error for a request that would add data above the memory limit.
+pub const OUT_OF_MEMORY: &str = "OOM command not allowed when used memory > 'maxmemory'.";

@@ -1,0 +1,341 @@
+//! Commands about the connection: HELLO, AUTH, SELECT, RESET, CLIENT, CONFIG, INFO, MONITOR, SLOWLOG.
+
+use bytes::Bytes;
+use resp::{Protocol, Reply};
+
+use super::{Admitted, ReplyMode, ServerInfo, Session};
+use super::{describe, subcommand};
+use crate::command::{one_line, quoted, short_text};
+use crate::error::SYNTAX;
+use crate::glob::{Case, Pattern};
+use crate::number::parse_i64;
+use crate::{Command, generic};
+
+const WRONG_PASSWORD: &str = "WRONGPASS invalid username-password pair or user is disabled.";
+const NO_PASSWORD_CONFIGURED: &str = "ERR AUTH <password> called without any password configured for the default \
+     user. Are you sure your configuration is correct?";
+const HELLO_NEEDS_AUTH: &str = "NOAUTH HELLO must be called with the client already authenticated, otherwise the \
+     HELLO <proto> AUTH <user> <pass> option can be used to authenticate the client and select the RESP protocol \
+     version at the same time";
+const DEFAULT_USER: &[u8] = b"default";
+/// Maximum length of a client's name, in bytes; Redis has no limit.
+const MAX_NAME_BYTES: usize = 1024;
+/// Number of arguments of INFO after which further ones are ignored. There are far fewer sections.
+const MAX_INFO_SECTIONS: usize = 64;
+/// Maximum length of all patterns of CONFIG GET, in bytes. Compiling a pattern takes up to a microsecond for each byte.
+const MAX_CONFIG_PATTERN_BYTES: usize = 4096;
+
+impl Session {
+    /// Executes a command about the connection that needs neither data nor watched keys.
+    pub(super) fn decide_connection(
+        &mut self,
+        command: &Command<'_>,
+        host: &dyn ServerInfo,
+    ) -> Reply {
+        let args = command.args;
+        if command.spec.has_subcommands
+            && args
+                .get(1)
+                .is_some_and(|name| name.eq_ignore_ascii_case(b"HELP"))
+        {
+            return subcommand::help(command.name());
+        }
+        match command.name() {
+            "ATTEST" => {
+                Reply::error("ERR only the nodes of a cluster support ATTEST: use `kvs-node`")
+            }
+            "AUTH" => self.auth(args, host),
+            "BGSAVE" => match &args[1..] {
+                [] => host.start_backup(),
+                [option] if option.eq_ignore_ascii_case(b"SCHEDULE") => host.start_backup(),
+                _ => Reply::error(crate::error::SYNTAX),
+            },
+            "CLIENT" => self.client(args, host),
+            "CLUSTER" | "ROLE" | "SENTINEL" => match host.topology(self) {
+                Ok(topology) => topology.execute(command),
+                Err(reply) => reply,
+            },
+            "COMMAND" => describe::execute(args),
+            "CONFIG" => config(args, host),
+            "HELLO" => self.hello(args, host),
+            "INFO" => info(args, host),
+            "LASTSAVE" => Reply::Integer(host.last_backup_s().cast_signed()),
+            "MONITOR" => {
+                self.is_monitoring = true;
+                Reply::OK
+            }
+            "MULTI" => self.multi(),
+            "PSUBSCRIBE" | "PUNSUBSCRIBE" | "SUBSCRIBE" | "UNSUBSCRIBE" => {
+                self.change_subscriptions(command)
+            }
+            name @ ("READONLY" | "READWRITE") => {
+                self.reads_stale = name == "READONLY";
+                Reply::OK
+            }
+            "SELECT" => match generic::database(&args[1], host.cluster_version()) {
+                Ok(database) => {
+                    self.database = database;
+                    Reply::OK
+                }
+                Err(refusal) => refusal,
+            },
+            "SLOWLOG" => {
+                host.connections()
+                    .execute(self, ("SLOWLOG", &capitals(&args[1])), &args[2..])
+            }
+            // This UNWATCH was queued by MULTI: EXEC has already removed the watched keys.
+            "UNWATCH" => Reply::OK,
+            // [`Session::admit`] handles all other commands, and never queues them.
+            other => Reply::error(format!("ERR {other} is not allowed here")),
+        }
+    }
+
+    /// `AUTH [user] password`: authenticates the client.
+    fn auth(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+        match args {
+            [_, _] if !host.requires_password() => Reply::error(NO_PASSWORD_CONFIGURED),
+            [_, password] => self.log_in(DEFAULT_USER, password, host),
+            [_, user, password] => self.log_in(user, password, host),
+            _ => Reply::error(SYNTAX),
+        }
+    }
+
+    fn log_in(&mut self, user: &[u8], password: &[u8], host: &dyn ServerInfo) -> Reply {
+        // If the server has no password, the default user can authenticate with any password.
+        let is_right = if host.requires_password() {
+            host.connections().authenticate(self, user, password)
+        } else {
+            user == DEFAULT_USER
+        };
+        if !is_right {
+            return Reply::error(WRONG_PASSWORD);
+        }
+        self.is_authenticated = true;
+        Reply::OK
+    }
+
+    /// `HELLO [2 | 3 [AUTH user password] [SETNAME name]]`: selects the protocol version and returns the server's properties.
+    fn hello(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+        let protocol = match args.get(1).map(|version| parse_i64(version)) {
+            None => self.protocol,
+            Some(Some(2)) => Protocol::Resp2,
+            Some(Some(3)) => Protocol::Resp3,
+            Some(Some(_)) => return Reply::error("NOPROTO unsupported protocol version"),
+            Some(None) => {
+                return Reply::error("ERR Protocol version is not an integer or out of range");
+            }
+        };
+        let options = match HelloOptions::parse(args.get(2..).unwrap_or_default()) {
+            Ok(options) => options,
+            Err(reply) => return reply,
+        };
+        // Check everything first, so that a refused HELLO changes nothing.
+        if let Some(Err(reply)) = options.name.map(|name| check_name(name)) {
+            return reply;
+        }
+        if let Some((user, password)) = options.login {
+            let reply = self.log_in(user, password, host);
+            if reply != Reply::OK {
+                return reply;
+            }
+        }
+        if host.requires_password() && !self.is_authenticated {
+            return Reply::error(HELLO_NEEDS_AUTH);
+        }
+        if let Some(name) = options.name {
+            self.name = Bytes::copy_from_slice(name);
+        }
+        self.protocol = protocol;
+        self.greeting(host)
+    }
+
+    fn greeting(&self, host: &dyn ServerInfo) -> Reply {
+        let fields = [
+            // Clients identify the kind of server by this field, so it must be `redis`.
+            ("server", Reply::bulk("redis")),
+            ("version", Reply::bulk(host.version())),
+            ("proto", Reply::Integer(self.protocol.number().into())),
+            ("id", Reply::Integer(self.id_number())),
+            ("mode", Reply::bulk("standalone")),
+            ("role", Reply::bulk("master")),
+            ("modules", Reply::Array(Vec::new())),
+        ];
+        map(fields)
+    }
+
+    pub(super) fn reset(&mut self) -> Admitted<'static> {
+        let watches = std::mem::take(&mut self.watches);
+        *self = Self {
+            watches,
+            last_command: self.last_command,
+            ..Self::new(self.id)
+        };
+        Admitted::Unwatch(Reply::Simple("RESET".into()))
+    }
+
+    /// `CLIENT subcommand`: reads or changes the properties of connections.
+    fn client(&mut self, args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+        let (name, rest) = (capitals(&args[1]), &args[2..]);
+        match (&name[..], rest) {
+            ("ID", _) => Reply::Integer(self.id_number()),
+            ("GETNAME", _) if self.name.is_empty() => Reply::Null,
+            ("GETNAME", _) => Reply::Bulk(self.name.clone()),
+            ("SETNAME", [name]) => self.set_name(name),
+            ("SETINFO", [attribute, value]) => self.set_info(attribute, value),
+            ("INFO" | "KILL" | "LIST", _) => {
+                host.connections().execute(self, ("CLIENT", &name), rest)
+            }
+            ("REPLY", [mode]) => self.set_reply_mode(mode),
+            ("NO-EVICT" | "NO-TOUCH", [mode]) => match &capitals(mode)[..] {
+                "ON" | "OFF" => Reply::OK,
+                _ => Reply::error(SYNTAX),
+            },
+            _ => subcommand::unknown(&args[1], "CLIENT"),
+        }
+    }
+
+    fn set_name(&mut self, name: &[u8]) -> Reply {
+        match check_name(name) {
+            Ok(()) => {
+                self.name = Bytes::copy_from_slice(name);
+                Reply::OK
+            }
+            Err(reply) => reply,
+        }
+    }
+
+    /// `CLIENT REPLY ON | OFF | SKIP`: chooses which requests get a reply. Only `ON` gets one itself.
+    fn set_reply_mode(&mut self, mode: &[u8]) -> Reply {
+        self.reply_mode = match (&capitals(mode)[..], self.reply_mode) {
+            ("ON", _) => ReplyMode::On,
+            ("OFF", _) | ("SKIP", ReplyMode::Off) => ReplyMode::Off,
+            ("SKIP", _) => ReplyMode::SkipNext,
+            _ => return Reply::error(SYNTAX),
+        };
+        self.is_silent = self.reply_mode != ReplyMode::On;
+        Reply::OK
+    }
+
+    /// `CLIENT SETINFO attribute value`: stores the name or the version of the client library for CLIENT LIST. Cuts long values.
+    fn set_info(&mut self, attribute: &[u8], value: &[u8]) -> Reply {
+        let name = one_line(attribute);
+        let field = match &capitals(attribute)[..] {
+            "LIB-NAME" => &mut self.library_name,
+            "LIB-VER" => &mut self.library_version,
+            _ => return Reply::error(format!("ERR Unrecognized option '{name}'")),
+        };
+        if !value.iter().all(u8::is_ascii_graphic) {
+            return Reply::error(format!(
+                "ERR {name} cannot contain spaces, newlines or special characters."
+            ));
+        }
+        *field = Bytes::copy_from_slice(quoted(value, MAX_NAME_BYTES));
+        Reply::OK
+    }
+
+    fn id_number(&self) -> i64 {
+        i64::try_from(self.id).unwrap_or(i64::MAX)
+    }
+}
+
+fn check_name(name: &[u8]) -> std::result::Result<(), Reply> {
+    if !name.iter().all(u8::is_ascii_graphic) {
+        return Err(Reply::error(
+            "ERR Client names cannot contain spaces, newlines or special characters.",
+        ));
+    }
+    if name.len() > MAX_NAME_BYTES {
+        return Err(Reply::error(format!(
+            "ERR Client names cannot be longer than {MAX_NAME_BYTES} bytes."
+        )));
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct HelloOptions<'a> {
+    login: Option<(&'a Bytes, &'a Bytes)>,
+    name: Option<&'a Bytes>,
+}
+
+impl<'a> HelloOptions<'a> {
+    fn parse(mut args: &'a [Bytes]) -> std::result::Result<Self, Reply> {
+        let mut options = Self::default();
+        while let [option, rest @ ..] = args {
+            args = match (&capitals(option)[..], rest) {
+                ("AUTH", [user, password, rest @ ..]) => {
+                    options.login = Some((user, password));
+                    rest
+                }
+                ("SETNAME", [name, rest @ ..]) => {
+                    options.name = Some(name);
+                    rest
+                }
+                _ => {
+                    let option = one_line(quoted(option, usize::MAX));
+                    return Err(Reply::error(format!(
+                        "ERR Syntax error in HELLO option '{option}'"
+                    )));
+                }
+            };
+        }
+        Ok(options)
+    }
+}
+
+/// `INFO [section ...]`: returns statistics of the server as text.
+fn info(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+    let sections: Vec<String> = args[1..]
+        .iter()
+        .take(MAX_INFO_SECTIONS)
+        .map(|section| capitals(section).to_ascii_lowercase())
+        .collect();
+    text(host.info(&sections))
+}
+
+/// Returns `text` as a reply of the RESP3 type "verbatim string".
+pub(super) fn text(text: String) -> Reply {
+    Reply::Verbatim {
+        format: *b"txt",
+        text: text.into(),
+    }
+}
+
+/// `CONFIG GET pattern ...`: returns the settings whose names match a pattern.
+fn config(args: &[Bytes], host: &dyn ServerInfo) -> Reply {
+    let bytes: usize = args[2..].iter().map(|pattern| pattern.len() + 1).sum();
+    if bytes > MAX_CONFIG_PATTERN_BYTES {
+        return Reply::error(format!(
+            "ERR the patterns take more than {MAX_CONFIG_PATTERN_BYTES} bytes: ask for fewer settings at a time"
+        ));
+    }
+    let parameters = host.config();
+    let mut is_wanted = vec![false; parameters.len()];
+    for pattern in &args[2..] {
+        let mut pattern = Pattern::new(pattern, Case::Insensitive);
+        for (is_wanted, (name, _)) in is_wanted.iter_mut().zip(&parameters) {
+            *is_wanted = *is_wanted || pattern.matches(name.as_bytes());
+        }
+    }
+    let wanted = parameters.into_iter().zip(is_wanted);
+    Reply::Map(
+        wanted
+            .filter(|(_, is_wanted)| *is_wanted)
+            .map(|((name, value), _)| (Reply::bulk(name), Reply::bulk(value)))
+            .collect(),
+    )
+}
+
+/// Returns named fields as a map.
+pub(super) fn map(fields: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
+    let pairs = fields.into_iter();
+    Reply::Map(
+        pairs
+            .map(|(name, value)| (Reply::bulk(name), value))
+            .collect(),
+    )
+}
+
+pub(super) fn capitals(name: &[u8]) -> String {
+    short_text(name).to_ascii_uppercase()
+}

@@ -1,0 +1,178 @@
+//! COMMAND: describes the commands of this server, in the format of Redis 7. redis-cli takes its help and hints from there, and clients of Redis
+//! Cluster the positions of the keys.
+
+use bytes::Bytes;
+use resp::Reply;
+
+use super::connection::{capitals, map};
+use super::subcommand;
+use crate::command::{COMMANDS, Spec, find};
+use crate::number::parse_i64;
+use crate::syntax::{Argument, Kind, SYNTAX, Syntax};
+use crate::{Command, CommandKind};
+
+/// Maximum number of names for COMMAND INFO and COMMAND DOCS. A description takes much more memory than its name.
+const MAX_NAMES: usize = 1024;
+
+/// Executes COMMAND with its subcommands.
+pub(super) fn execute(args: &[Bytes]) -> Reply {
+    let subcommand = args.get(1).map(|name| capitals(name));
+    let rest = args.get(2..).unwrap_or_default();
+    match subcommand.as_deref() {
+        Some("COUNT") => Reply::Integer(COMMANDS.len().try_into().unwrap_or(i64::MAX)),
+        Some("LIST") => Reply::Array(COMMANDS.iter().map(|spec| lowercase(spec.name)).collect()),
+        Some("GETKEYS") => get_keys(rest),
+        _ if rest.len() > MAX_NAMES => Reply::error(format!(
+            "ERR too many names: ask for at most {MAX_NAMES} commands at a time"
+        )),
+        Some("DOCS") => {
+            let is_named = |name: &str| {
+                rest.iter()
+                    .any(|arg| arg.eq_ignore_ascii_case(name.as_bytes()))
+            };
+            let chosen = SYNTAX
+                .iter()
+                .filter(|command| rest.is_empty() || is_named(command.name));
+            Reply::Map(
+                chosen
+                    .map(|command| (lowercase(command.name), docs(command)))
+                    .collect(),
+            )
+        }
+        _ if rest.is_empty() => Reply::Array(COMMANDS.iter().map(info).collect()),
+        _ => Reply::Array(
+            rest.iter()
+                .map(|name| find(name).map_or(Reply::Null, info))
+                .collect(),
+        ),
+    }
+}
+
+fn lowercase(name: &str) -> Reply {
+    Reply::bulk(name.to_ascii_lowercase())
+}
+
+fn subcommand_name(command: &str, subcommand: &Syntax) -> Reply {
+    lowercase(&format!("{command}|{}", subcommand.name))
+}
+
+/// Returns the names whose condition is true.
+fn flags(all: &[(&'static str, bool)]) -> Reply {
+    let set = all.iter().filter(|(_, is_set)| *is_set);
+    Reply::Set(set.map(|&(name, _)| Reply::Simple(name.into())).collect())
+}
+
+/// Returns true for EVAL and its variants, whose second argument is the number of keys.
+fn has_key_count(spec: &Spec) -> bool {
+    spec.flow == CommandKind::Script && !spec.has_subcommands
+}
+
+fn begins_with_key(subcommand: &Syntax) -> bool {
+    let first = subcommand.arguments.first();
+    first.is_some_and(|argument| matches!(argument.kind, Kind::Key(_)))
+}
+
+fn get_keys(request: &[Bytes]) -> Reply {
+    // Client libraries compare these errors with the texts of Redis.
+    if find(&request[0]).is_none() {
+        return Reply::error("ERR Invalid command specified");
+    }
+    match keys(request) {
+        None => Reply::error("ERR Invalid arguments specified for command"),
+        Some(keys) if keys.is_empty() => Reply::error("ERR The command has no key arguments"),
+        Some(keys) => Reply::Array(keys.into_iter().map(Reply::Bulk).collect()),
+    }
+}
+
+/// Returns the keys of a request, or `None` if its arguments are invalid.
+fn keys(request: &[Bytes]) -> Option<Vec<Bytes>> {
+    let command = Command::parse(request).ok()?;
+    if has_key_count(command.spec) {
+        let count = usize::try_from(parse_i64(&request[2])?).ok()?;
+        return Some(request[3..].get(..count)?.to_vec());
+    }
+    Some(match subcommand::check(&command).ok()? {
+        Some(subcommand) if begins_with_key(subcommand) => vec![request[2].clone()],
+        _ => command.keys().cloned().collect(),
+    })
+}
+
+/// Returns the entry of a command in COMMAND INFO.
+fn info(spec: &Spec) -> Reply {
+    let entry = |name, arity: i8, keys: [i8; 3], subcommands| {
+        let flags = flags(&[
+            ("readonly", spec.flow == CommandKind::Read),
+            ("write", spec.flow == CommandKind::Write),
+            (
+                "noscript",
+                matches!(spec.flow, CommandKind::Connection | CommandKind::Script),
+            ),
+            ("movablekeys", has_key_count(spec)),
+        ]);
+        let mut entry = vec![name, Reply::Integer(arity.into()), flags];
+        entry.extend(keys.map(|position| Reply::Integer(position.into())));
+        // The three empty lists: categories, hints and key specifications.
+        entry.extend((0..3).map(|_| Reply::Set(Vec::new())));
+        entry.push(Reply::Array(subcommands));
+        Reply::Array(entry)
+    };
+    let subcommands = subcommand::all(spec.name).iter().map(|subcommand| {
+        let keys = if begins_with_key(subcommand) {
+            [2, 2, 1]
+        } else {
+            [0; 3]
+        };
+        entry(
+            subcommand_name(spec.name, subcommand),
+            subcommand.arity(2),
+            keys,
+            Vec::new(),
+        )
+    });
+    entry(
+        lowercase(spec.name),
+        spec.arity,
+        spec.keys.into(),
+        subcommands.collect(),
+    )
+}
+
+/// Returns the entry of a command or subcommand in COMMAND DOCS.
+fn docs(command: &Syntax) -> Reply {
+    let mut fields = vec![
+        ("summary", Reply::bulk(command.summary)),
+        ("group", Reply::bulk(command.group)),
+    ];
+    if !command.arguments.is_empty() {
+        fields.push(arguments_field(&command.arguments));
+    }
+    if !command.subcommands.is_empty() {
+        let entry = |subcommand| (subcommand_name(command.name, subcommand), docs(subcommand));
+        let entries = command.subcommands.iter().map(entry);
+        fields.push(("subcommands", Reply::Map(entries.collect())));
+    }
+    map(fields)
+}
+
+fn arguments_field(arguments: &[Argument]) -> (&'static str, Reply) {
+    let entries = arguments.iter().map(|argument| {
+        let (name, kind, detail) = match &argument.kind {
+            Kind::Keyword(word) => (*word, "pure-token", Some(("token", Reply::bulk(*word)))),
+            Kind::Key(name) => (*name, "key", None),
+            Kind::Value(name) => (*name, "string", None),
+            Kind::Sequence(parts) => ("sequence", "block", Some(arguments_field(parts))),
+            Kind::OneOf(parts) => ("choice", "oneof", Some(arguments_field(parts))),
+        };
+        let flags = flags(&[
+            ("optional", argument.is_optional),
+            ("multiple", argument.is_repeated),
+        ]);
+        let fields = [
+            ("name", lowercase(name)),
+            ("type", Reply::bulk(kind)),
+            ("flags", flags),
+        ];
+        map(fields.into_iter().chain(detail))
+    });
+    ("arguments", Reply::Array(entries.collect()))
+}

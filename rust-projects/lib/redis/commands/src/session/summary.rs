@@ -1,0 +1,51 @@
+//! The state of a session as other clients see it.
+
+use bytes::Bytes;
+use resp::Protocol;
+
+use super::Session;
+use super::transaction::Transaction;
+use crate::{CommandId, Database};
+
+/// The state of a session for CLIENT LIST, MONITOR and SLOWLOG.
+#[derive(Debug, Clone, Default)]
+pub struct SessionSummary {
+    /// The name from CLIENT SETNAME; empty if there is none.
+    pub name: Bytes,
+    /// The name of the client library from CLIENT SETINFO; empty if there is none.
+    pub library_name: Bytes,
+    /// The version of the client library from CLIENT SETINFO; empty if there is none.
+    pub library_version: Bytes,
+    /// The database that SELECT chose.
+    pub database: Database,
+    /// The protocol that HELLO selected.
+    pub protocol: Protocol,
+    /// The number of commands since MULTI; `None` outside of a transaction.
+    pub queued_commands: Option<usize>,
+    /// The number of keys that the client watches.
+    pub watched_keys: usize,
+    /// True after READONLY.
+    pub reads_stale: bool,
+    /// True after MONITOR.
+    pub is_monitoring: bool,
+    /// The result of [`Session::last_command`].
+    pub last_command: Option<CommandId>,
+}
+
+impl Session {
+    /// Returns a copy of the current state.
+    pub fn summary(&self) -> SessionSummary {
+        SessionSummary {
+            name: self.name.clone(),
+            library_name: self.library_name.clone(),
+            library_version: self.library_version.clone(),
+            database: self.database,
+            protocol: self.protocol,
+            queued_commands: self.transaction.as_ref().map(Transaction::len),
+            watched_keys: self.watches.len(),
+            reads_stale: self.reads_stale,
+            is_monitoring: self.is_monitoring,
+            last_command: self.last_command,
+        }
+    }
+}

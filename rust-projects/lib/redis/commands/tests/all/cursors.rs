@@ -1,0 +1,106 @@
+//! SCAN with cursors that the server does not know, and RANDOMKEY.
+
+use std::collections::BTreeSet;
+
+use commands::{LocalState, Overlay};
+use resp::Reply;
+
+use crate::support::store::{Metered, Store};
+
+/// Returns a long key, so that the search for a cursor among 300 keys needs several calls.
+fn key(number: usize) -> String {
+    format!("{number:03}{}", "k".repeat(30_000))
+}
+
+fn filled() -> Store {
+    let mut store = Store::new();
+    for number in 0..300 {
+        store.run(&["SET", &key(number), "v"]);
+    }
+    store
+}
+
+/// Returns the next cursor, and the numbers of the keys.
+fn scan(store: &mut Store, cursor: u64, count: usize) -> (u64, Vec<usize>) {
+    let Reply::Array(parts) = store.call(&format!("SCAN {cursor} COUNT {count}")) else {
+        panic!("cursor {cursor} was refused");
+    };
+    let [Reply::Bulk(next), Reply::Array(keys)] = &parts[..] else {
+        panic!("{parts:?}");
+    };
+    let next = str::from_utf8(next).unwrap().parse().unwrap();
+    assert!(next < 1 << 53, "JavaScript rounds {next}");
+    let number = |key: &Reply| match key {
+        Reply::Bulk(key) => str::from_utf8(&key[..3]).unwrap().parse().unwrap(),
+        other => panic!("{other:?}"),
+    };
+    (next, keys.iter().map(number).collect())
+}
+
+#[test]
+fn scan_continues_at_the_same_key_after_a_restart() {
+    let mut store = filled();
+    let (cursor, _) = scan(&mut store, 0, 200);
+    store.restart();
+    assert_eq!(
+        scan(&mut store, cursor, 200),
+        (cursor, Vec::new()),
+        "the search pauses"
+    );
+    assert_eq!(scan(&mut store, cursor, 200), (0, (200..300).collect()));
+}
+
+#[test]
+fn scan_starts_again_if_the_key_of_its_cursor_is_lost() {
+    let mut store = filled();
+    let (cursor, _) = scan(&mut store, 0, 5);
+    store.run(&["DEL", &key(5)]);
+    store.restart();
+    let keys: Vec<_> = (0..3).flat_map(|_| scan(&mut store, cursor, 7).1).collect();
+    assert_eq!(keys, [0, 1, 2, 3, 4, 6, 7]);
+}
+
+#[test]
+fn scan_can_alternate_between_two_servers() {
+    let (mut store, mut other, mut cursor) = (filled(), LocalState::default(), 0);
+    for first in (0..300).step_by(30) {
+        let (next, keys) = scan(&mut store, cursor, 30);
+        assert_eq!(keys, Vec::from_iter(first..first + 30));
+        cursor = next;
+        std::mem::swap(&mut store.local, &mut other);
+    }
+    assert_eq!(cursor, 0);
+}
+
+#[test]
+fn randomkey_can_return_every_key() {
+    let mut store = Store::new();
+    let keys = ["", "a", "user:1", "user:10", "user:2", "zz"];
+    for key in keys {
+        store.run(&["SET", key, "v"]);
+    }
+    let seen: BTreeSet<_> = (0..500)
+        .map(|_| format!("{:?}", store.call("RANDOMKEY")))
+        .collect();
+    assert_eq!(
+        seen,
+        keys.map(|key| format!("{:?}", Reply::bulk(key))).into()
+    );
+}
+
+#[test]
+fn randomkey_skips_each_deleted_key_at_most_once() {
+    let mut store = Store::new();
+    let deleted = Vec::from_iter((0..1000).map(|number| format!("{}{number}", "k".repeat(50))));
+    for key in (1..40).map(|len| "k".repeat(len)).chain(deleted.clone()) {
+        store.run(&["SET", &key, "v"]);
+    }
+    let (_, deletion) = store.decide(&store.data, &[vec!["DEL".into()], deleted].concat());
+    for _ in 0..10 {
+        let metered = Metered::new(&store.data);
+        let mut overlay = Overlay::new(&metered);
+        overlay.apply(deletion.ops());
+        store.decide(&overlay, &["RANDOMKEY"]);
+        assert!(metered.read().keys < 1500);
+    }
+}

@@ -1,0 +1,172 @@
+//! The choice of keys by each eviction policy.
+
+use commands::clock::StoreTime;
+use commands::eviction::{MemoryLimit, Policy};
+use resp::Reply;
+use storage::{Batch, Engine};
+
+use crate::support::store::Store;
+use crate::support::words;
+
+/// Sets a limit that allows three of the values that [`run`] writes.
+fn limit(store: &Store, policy: Policy) {
+    store.local.limit_memory(MemoryLimit {
+        max_bytes: 350_000,
+        policy,
+    });
+}
+
+/// Executes commands and evicts keys after each of them. The word `V` stands for a value of 100 kB. Returns the last reply.
+fn run(store: &mut Store, lines: &str) -> Reply {
+    let mut last = Reply::Null;
+    for line in lines.split(", ") {
+        let (reply, changes) = store.run(&words(&line.replace('V', &"v".repeat(100_000))));
+        store.local.record(changes.ops());
+        let eviction = store
+            .local
+            .plan_eviction(&store.data, StoreTime::at(store.now_ms))
+            .unwrap();
+        let mut removals = Batch::new();
+        eviction.apply(&store.data, &mut removals).unwrap();
+        store.data.write(&removals).unwrap();
+        store.local.record(removals.ops());
+        (store.is_full, last) = (eviction.is_full, reply);
+    }
+    last
+}
+
+fn keys(names: &str) -> Reply {
+    Reply::Array(words(names).into_iter().map(Reply::Bulk).collect())
+}
+
+fn is_out_of_memory(reply: &Reply) -> bool {
+    matches!(reply, Reply::Error(text) if text.starts_with("OOM "))
+}
+
+#[test]
+fn noeviction_refuses_growth_until_a_key_is_deleted() {
+    let store = &mut Store::new();
+    limit(store, Policy::NoEviction);
+    run(store, "MSET a V b V c V d V");
+    for line in [
+        "SET e 1",
+        "APPEND a 1",
+        "INCR n",
+        "COPY a e",
+        "SETBIT a 1 1",
+        "RENAME a longer",
+        "RENAMENX a longer",
+    ] {
+        assert!(is_out_of_memory(&run(store, line)), "{line}");
+    }
+    assert_eq!(run(store, "EXPIRE b 9"), Reply::Integer(1));
+    assert_eq!(run(store, "RENAME a f"), Reply::OK);
+    assert_eq!(run(store, "DEL f, SET e 1, KEYS *"), keys("b c d e"));
+}
+
+#[test]
+fn lru_evicts_the_key_that_was_unused_for_the_longest_time() {
+    let store = &mut Store::new();
+    limit(store, Policy::AllKeysLru);
+    assert_eq!(
+        run(
+            store,
+            "MSET a V b V c V, GET a, TTL b, SCAN 0, SET d V, KEYS *"
+        ),
+        keys("a c d")
+    );
+    assert_eq!(
+        run(store, "TOUCH c, SELECT 1, SET e V, SELECT 0, KEYS *"),
+        keys("c d")
+    );
+    assert_eq!(
+        run(store, "FLUSHALL, MSET z V y V x V w V, KEYS *"),
+        keys("w x y")
+    );
+}
+
+#[test]
+fn lru_first_evicts_keys_that_are_unused_since_the_start() {
+    let store = &mut Store::new();
+    run(store, "SELECT 2, MSET b V c V d V");
+    limit(store, Policy::AllKeysLru);
+    assert_eq!(run(store, "GET b, SET a V, SET e V, KEYS *"), keys("a b e"));
+    assert_eq!(run(store, "SET f V, KEYS *"), keys("a e f"));
+}
+
+#[test]
+fn volatile_ttl_evicts_only_keys_with_an_expiry() {
+    let store = &mut Store::new();
+    limit(store, Policy::VolatileTtl);
+    run(
+        store,
+        "SELECT 1, SET soon V EX 5, SELECT 0, SET late V EX 9, SET a V",
+    );
+    assert_eq!(run(store, "SET b V, KEYS *"), keys("a b late"));
+    assert!(is_out_of_memory(&run(store, "SET c V, SET d V, SET e V")));
+    assert_eq!(run(store, "KEYS *"), keys("a b c d"));
+}
+
+#[test]
+fn key_chosen_for_eviction_stays_if_its_ttl_is_removed() {
+    let store = &mut Store::new();
+    run(store, "MSET a V b V c V, SET d V EX 9");
+    limit(store, Policy::VolatileTtl);
+    let eviction = store
+        .local
+        .plan_eviction(&store.data, StoreTime::at(store.now_ms))
+        .unwrap();
+    assert_eq!(eviction.apply(&store.data, &mut Batch::new()).unwrap(), 1);
+    store.call("PERSIST d");
+    assert_eq!(eviction.apply(&store.data, &mut Batch::new()).unwrap(), 0);
+}
+
+/// A script can write and read keys, and then fail.
+#[test]
+fn lru_takes_bounded_memory_for_keys_that_were_never_stored() {
+    let (store, mut unwritten) = (Store::new(), Store::new());
+    limit(&store, Policy::AllKeysLru);
+    for number in 0..100 {
+        let key = format!("{number:10000}");
+        unwritten.run(&["SET", &key, ""]);
+        store.decide(&unwritten.data, &["GET", &key]);
+    }
+    assert!(store.local.take_reads().len() <= 70);
+}
+
+/// One eviction takes at most 4 MiB of keys.
+#[test]
+fn writes_are_refused_until_eviction_has_caught_up() {
+    let store = &mut Store::new();
+    limit(store, Policy::AllKeysLru);
+    let pairs: String = (0..150).map(|n| format!(" {n:060000} 1")).collect();
+    run(store, &format!("MSET{pairs}"));
+    assert!(is_out_of_memory(&run(store, "SET a 1")));
+    assert_eq!(run(store, "PING, SET a 1"), Reply::OK);
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(6));
+}
+
+#[test]
+fn data_far_above_a_new_limit_shrinks_in_equal_steps() {
+    let store = &mut Store::new();
+    let pairs: String = (0..300).map(|n| format!(" {n:010000} 1")).collect();
+    run(store, &format!("MSET{pairs}"));
+    limit(store, Policy::AllKeysLru);
+    run(store, "PING, PING, PING");
+    assert_eq!(store.call("DBSIZE"), Reply::Integer(300 - 3 * 27));
+}
+
+#[test]
+fn volatile_ttl_searches_once_for_several_writes() {
+    let store = &mut Store::new();
+    for number in 0..2000 {
+        store.call(&format!("SET {number:04} 1 EX 9"));
+    }
+    store.local.limit_memory(MemoryLimit {
+        max_bytes: commands::keyspace::used_bytes(&store.data).unwrap(),
+        policy: Policy::VolatileTtl,
+    });
+    let count = Reply::Integer;
+    assert_eq!(run(store, "SET new1 1 EX 99, DBSIZE"), count(1999));
+    assert_eq!(run(store, "SET new2 1 EX 99, DBSIZE"), count(2000));
+}

@@ -1,0 +1,136 @@
+//! The cost of a command does not grow with the size of the value or the number of keys.
+
+use commands::{Version, keyspace};
+use resp::Reply;
+use storage::{Batch, Engine};
+
+use crate::support::store::{Metered, Store};
+use crate::support::{stored, words};
+
+const VALUE_BYTES: usize = 2_000_000;
+
+fn with_large_value(version: Version) -> Store {
+    let mut store = Store::new();
+    store.version = version;
+    store.run(&["SET", "k", &"x".repeat(VALUE_BYTES), "EX", "100"]);
+    store.version = Version::LATEST;
+    store
+}
+
+/// Returns the numbers of bytes that a command reads and writes.
+fn cost(store: &Store, line: &str) -> (u64, usize) {
+    let reader = Metered::new(&store.data);
+    let (reply, changes) = store.decide(&reader, &words(line));
+    assert!(!matches!(reply, Reply::Error(_)), "{line}: {reply:?}");
+    (
+        reader.read().bytes,
+        changes.ops().iter().map(keyspace::op_bytes).sum(),
+    )
+}
+
+#[test]
+fn key_commands_do_not_read_or_copy_a_large_value() {
+    let store = with_large_value(Version::LATEST);
+    for line in
+        "EXPIRE k 5,PERSIST k,STRLEN k,EXISTS k,TTL k,DEL k,RENAME k j,SET k 1,SCAN 0".split(',')
+    {
+        let (read, written) = cost(&store, line);
+        assert!(read < 100 && written < 1000, "{line}: {read} {written}");
+    }
+    assert!(cost(&store, "GETEX k EX 5").1 < 1000);
+}
+
+#[test]
+fn commands_about_a_part_of_a_value_touch_only_one_chunk() {
+    let store = with_large_value(Version::LATEST);
+    for line in
+        "APPEND k y,SETRANGE k 99999 y,SETRANGE k 500000000 y,SETBIT k 0 1,GETRANGE k 99999 100000"
+            .split(',')
+    {
+        let (read, written) = cost(&store, line);
+        assert!(
+            read < 140_000 && written < 70_000,
+            "{line}: {read} {written}"
+        );
+    }
+}
+
+#[test]
+fn old_large_value_is_split_into_chunks_when_it_changes() {
+    for change in ["EXPIRE k 5", "SETRANGE k 7 x"] {
+        let mut store = with_large_value(Version::V0_1);
+        store.call(change);
+        assert!(cost(&store, change).1 < 10_000, "{change}");
+        assert!(store.call("GET k") == Reply::bulk("x".repeat(VALUE_BYTES)));
+    }
+}
+
+#[test]
+fn reading_a_value_with_a_missing_chunk_is_an_error() {
+    let mut store = with_large_value(Version::LATEST);
+    let (chunk, _) = stored(&store.data)
+        .into_iter()
+        .find(|(_, value)| value.len() > 1000)
+        .unwrap();
+    store.data.write(Batch::new().delete(chunk)).unwrap();
+    for line in ["GET k", "GETRANGE k 0 9"] {
+        assert!(matches!(store.call(line), Reply::Error(text) if text.contains("is missing")));
+    }
+    assert_eq!(store.call("DEL k"), Reply::Integer(1));
+}
+
+#[test]
+fn plain_set_and_dbsize_read_no_records() {
+    let mut store = with_large_value(Version::LATEST);
+    store.call("SET plain 1");
+    for line in ["SET plain 2", "MSET plain 2 new 3", "DBSIZE"] {
+        let reader = Metered::new(&store.data);
+        store.decide(&reader, &words(line));
+        assert_eq!(reader.read().keys, 0, "{line}");
+    }
+}
+
+#[test]
+fn repeated_expired_key_is_read_once() {
+    let mut store = Store::new();
+    store.run(&["SET", "k", "value", "PX", "1"]);
+    store.now_ms += 2;
+    for (once, repeated) in [
+        ("EXISTS k", "EXISTS k k k"),
+        ("MGET k", "MGET k k k"),
+        ("MSETNX k 1", "MSETNX k 1 k 1 k 1"),
+    ] {
+        assert_eq!(cost(&store, once).0, cost(&store, repeated).0, "{once}");
+    }
+}
+
+#[test]
+fn repeated_key_in_one_command_is_read_once() {
+    let store = with_large_value(Version::LATEST);
+    for name in ["EXISTS", "TOUCH"] {
+        let [once, repeated] = ["k", "k k k"].map(|keys| cost(&store, &format!("{name} {keys}")));
+        assert_eq!(once, repeated, "{name}");
+    }
+}
+
+/// Otherwise a short request could copy millions of tiny records.
+#[test]
+fn only_the_last_chunk_can_be_shorter_than_a_page() {
+    let mut store = Store::new();
+    let mut expected = vec![0; 990_001];
+    for offset in (0..expected.len()).step_by(10_000).chain([20_001]) {
+        store.call(&format!("SETRANGE k {offset} x"));
+        expected[offset] = b'x';
+    }
+    let records = stored(&store.data);
+    let short = records.iter().filter(|(_, value)| value.len() < 8192);
+    // The other three are the head, the entry in the list of large values, and the next id.
+    assert_eq!(short.count(), 1 + 3);
+    assert!(store.call("GET k") == Reply::bulk(expected));
+}
+
+#[test]
+fn error_reply_repeats_only_the_start_of_a_long_argument() {
+    let reply = Store::new().run(&[&b"EXPIRE"[..], b"k", b"1", &[0xff; 100_000]]);
+    assert!(matches!(reply.0, Reply::Error(text) if text.len() < 2000));
+}

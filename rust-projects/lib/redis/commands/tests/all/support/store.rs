@@ -1,0 +1,148 @@
+//! A store in memory that executes commands without a session.
+
+use std::sync::Mutex;
+
+use bytes::Bytes;
+use commands::clock::StoreTime;
+use commands::{Command, Context, Database, LocalState, Version, execute, keyspace};
+use resp::Reply;
+use storage::{
+    Batch, Direction, Engine, Entries, KeyRange, Keys, Limits, MemoryEngine, Reader, Usage,
+};
+
+pub(crate) struct Store {
+    pub(crate) data: MemoryEngine,
+    pub(crate) now_ms: u64,
+    pub(crate) version: Version,
+    pub(crate) local: LocalState,
+    pub(crate) is_full: bool,
+    database: Database,
+}
+
+fn args(words: &[impl AsRef<[u8]>]) -> Vec<Bytes> {
+    words
+        .iter()
+        .map(|word| Bytes::copy_from_slice(word.as_ref()))
+        .collect()
+}
+
+impl Store {
+    pub(crate) fn new() -> Self {
+        let data = MemoryEngine::new();
+        Self {
+            local: LocalState::load(&data).unwrap(),
+            data,
+            now_ms: 1_000_000,
+            version: Version::LATEST,
+            is_full: false,
+            database: Database::default(),
+        }
+    }
+
+    /// Drops the state that a server keeps only in memory.
+    pub(crate) fn restart(&mut self) {
+        self.local = LocalState::load(&self.data).unwrap();
+    }
+
+    /// Executes a command on `reader`. Returns the reply and the changes, but does not write them.
+    pub(crate) fn decide(&self, reader: &dyn Reader, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
+        let context = Context {
+            reader,
+            version: self.version,
+            now: StoreTime::at(self.now_ms),
+            scripts: None,
+            limits: Limits::default(),
+            max_reply_bytes: usize::MAX,
+            database: self.database,
+            is_full: self.is_full,
+            local: &self.local,
+        };
+        let mut batch = Batch::new();
+        let reply = execute(&Command::parse(&args(words)).unwrap(), &context, &mut batch);
+        (reply.unwrap_or_else(|error| error.to_reply()), batch)
+    }
+
+    /// Executes a command and writes its changes. Returns the reply and the changes.
+    pub(crate) fn run(&mut self, words: &[impl AsRef<[u8]>]) -> (Reply, Batch) {
+        let (reply, batch) = self.decide(&self.data, words);
+        self.data.write(&batch).unwrap();
+        let selected = Command::parse(&args(words)).unwrap().selected(self.version);
+        self.database = selected.unwrap_or(self.database);
+        (reply, batch)
+    }
+
+    /// Executes a command whose words are separated by spaces.
+    pub(crate) fn call(&mut self, line: &str) -> Reply {
+        self.run(&super::words(line)).0
+    }
+
+    /// Removes up to `limit` expired keys, and returns the changes.
+    pub(crate) fn sweep(&self, limit: usize) -> Batch {
+        let mut batch = Batch::new();
+        keyspace::expire_due(
+            &self.data,
+            StoreTime::at(self.now_ms),
+            limit,
+            usize::MAX,
+            &mut batch,
+        )
+        .unwrap();
+        self.data.write(&batch).unwrap();
+        batch
+    }
+}
+
+/// A reader that counts the records and the bytes of the values that it returns. A missing key counts as a record.
+pub(crate) struct Metered<'a> {
+    data: &'a MemoryEngine,
+    read: Mutex<Usage>,
+}
+
+impl<'a> Metered<'a> {
+    pub(crate) fn new(data: &'a MemoryEngine) -> Self {
+        Self {
+            data,
+            read: Mutex::default(),
+        }
+    }
+
+    pub(crate) fn read(&self) -> Usage {
+        *self.read.lock().unwrap()
+    }
+
+    fn count(&self, bytes: usize) {
+        self.read.lock().unwrap().change(b"", None, Some(bytes));
+    }
+}
+
+impl Reader for Metered<'_> {
+    fn get(&self, key: &[u8]) -> storage::Result<Option<Bytes>> {
+        self.data
+            .get(key)
+            .inspect(|value| self.count(value.as_ref().map_or(0, Bytes::len)))
+    }
+
+    fn multi_get(&self, keys: &[&[u8]]) -> storage::Result<Vec<Option<Bytes>>> {
+        keys.iter().map(|key| self.get(key)).collect()
+    }
+
+    fn scan(&self, range: &KeyRange, direction: Direction) -> Entries<'_> {
+        Box::new(
+            self.data
+                .scan(range, direction)
+                .inspect(|entry| self.count(entry.as_ref().unwrap().1.len())),
+        )
+    }
+
+    fn scan_keys(&self, range: &KeyRange, direction: Direction) -> Keys<'_> {
+        Box::new(
+            self.data
+                .scan_keys(range, direction)
+                .inspect(|_| self.count(0)),
+        )
+    }
+
+    fn usage(&self, column: u8) -> storage::Result<Usage> {
+        self.data.usage(column)
+    }
+}

@@ -1,0 +1,182 @@
+//! The commands about all connections of a server: CLIENT INFO, CLIENT LIST, CLIENT KILL and SLOWLOG.
+
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use commands::{CommandId, Connections, Session};
+use resp::Reply;
+
+use crate::{Client, Clients, Memory, coarse_time, integer, lock, parse};
+
+const SYNTAX: &str = "ERR syntax error";
+const NO_SUCH_CLIENT: &str = "ERR No such client";
+/// Maximum number of arguments of CLIENT KILL. Each filter is compared with all connections.
+const MAX_KILL_ARGUMENTS: usize = 32;
+
+impl Connections for Clients {
+    fn requires_password(&self) -> bool {
+        self.config.password.is_some()
+    }
+
+    fn authenticate(&self, session: &Session, user: &[u8], password: &[u8]) -> bool {
+        let client = self.find(session.id());
+        client.is_some_and(|client| client.check_password(user, password))
+    }
+
+    fn local_addr(&self, session: &Session) -> Option<SocketAddr> {
+        Some(self.find(session.id())?.local)
+    }
+
+    fn execute(&self, session: &Session, name: (&str, &str), args: &[Bytes]) -> Reply {
+        let Some(own) = self.find(session.id()) else {
+            return Reply::error(NO_SUCH_CLIENT);
+        };
+        own.record_session(session);
+        let result = match name {
+            ("CLIENT", "INFO") => Ok(describe(&[own])),
+            ("CLIENT", "LIST") => list(self.open(), args),
+            ("CLIENT", "KILL") => kill(&own, self.open(), args),
+            ("SLOWLOG", "GET") => Ok(lock(&self.slow_log).get(args)),
+            ("SLOWLOG", "LEN") => Ok(lock(&self.slow_log).count()),
+            ("SLOWLOG", "RESET") => Ok(lock(&self.slow_log).reset()),
+            _ => Err(SYNTAX),
+        };
+        result.unwrap_or_else(Reply::error)
+    }
+}
+
+/// `CLIENT LIST [TYPE type | ID id ...]`: returns one line for each connection.
+fn list(mut clients: Vec<Arc<Client>>, args: &[Bytes]) -> Result<Reply, &'static str> {
+    match args {
+        [] => {}
+        [name, value] if name.eq_ignore_ascii_case(b"TYPE") => filter(&mut clients, name, value)?,
+        [name, ids @ ..] if name.eq_ignore_ascii_case(b"ID") && !ids.is_empty() => {
+            let ids: Option<Vec<u64>> = ids.iter().map(|id| parse(id)).collect();
+            let mut ids = ids.ok_or("ERR Invalid client ID")?;
+            ids.sort_unstable();
+            clients.retain(|client| ids.binary_search(&client.id()).is_ok());
+        }
+        _ => return Err(SYNTAX),
+    }
+    Ok(describe(&clients))
+}
+
+/// `CLIENT KILL address` or `CLIENT KILL filter value ...`: closes the connections that match all filters.
+fn kill(
+    own: &Client,
+    mut clients: Vec<Arc<Client>>,
+    args: &[Bytes],
+) -> Result<Reply, &'static str> {
+    let reply = match args.as_chunks() {
+        ([], [address]) => {
+            filter(&mut clients, b"ADDR", address)?;
+            clients.first().map(|_| Reply::OK).ok_or(NO_SUCH_CLIENT)?
+        }
+        (filters, []) if args.len() <= MAX_KILL_ARGUMENTS => {
+            let mut skips_own = true;
+            for [name, value] in filters {
+                match name.eq_ignore_ascii_case(b"SKIPME") {
+                    true if value.eq_ignore_ascii_case(b"yes") => skips_own = true,
+                    true if value.eq_ignore_ascii_case(b"no") => skips_own = false,
+                    _ => filter(&mut clients, name, value)?,
+                }
+            }
+            clients.retain(|client| !skips_own || client.id() != own.id());
+            integer(clients.len())
+        }
+        _ => return Err(SYNTAX),
+    };
+    for client in clients {
+        match client.id() == own.id() {
+            true => own.closes_after_reply.store(true, Ordering::Relaxed),
+            false => own.clients.close(client.id()),
+        }
+    }
+    Ok(reply)
+}
+
+/// Keeps only the connections that match a filter such as `ID 7`.
+fn filter(clients: &mut Vec<Arc<Client>>, name: &[u8], value: &[u8]) -> Result<(), &'static str> {
+    let address: Option<SocketAddr> = parse(value);
+    match &name.to_ascii_uppercase()[..] {
+        b"ID" => {
+            let id = parse(value).filter(|&id: &u64| id > 0);
+            let id = id.ok_or("ERR client-id should be greater than 0")?;
+            clients.retain(|client| client.id() == id);
+        }
+        b"ADDR" => clients.retain(|client| Some(client.peer) == address),
+        b"LADDR" => clients.retain(|client| Some(client.local) == address),
+        b"MAXAGE" => {
+            let seconds: u64 = parse(value).ok_or("ERR value is not an integer or out of range")?;
+            clients.retain(|client| client.age_s() >= seconds);
+        }
+        b"USER" if value == b"default" => {}
+        b"USER" => return Err("ERR No such user: the only user is 'default'"),
+        b"TYPE" => match &value.to_ascii_lowercase()[..] {
+            b"normal" => {}
+            b"master" | b"replica" | b"slave" | b"pubsub" => clients.clear(),
+            _ => return Err("ERR Unknown client type: use normal, master, replica or pubsub"),
+        },
+        _ => return Err(SYNTAX),
+    }
+    Ok(())
+}
+
+fn describe(clients: &[Arc<Client>]) -> Reply {
+    let text: String = clients.iter().map(|client| client.line()).collect();
+    Reply::Verbatim {
+        format: *b"txt",
+        text: text.into(),
+    }
+}
+
+impl Client {
+    /// Records the state of the session for CLIENT LIST and MONITOR. Call it after the requests that have arrived together.
+    pub fn record_session(self: &Arc<Self>, session: &Session) {
+        let summary = session.summary();
+        self.set_monitoring(summary.is_monitoring);
+        *lock(&self.last_activity) = (coarse_time(), summary);
+    }
+
+    fn age_s(&self) -> u64 {
+        coarse_time().saturating_sub(self.connected_at).as_secs()
+    }
+
+    /// Returns the line of this connection in CLIENT LIST.
+    fn line(&self) -> String {
+        let (active_at, session) = lock(&self.last_activity).clone();
+        let flags = [
+            (session.is_monitoring, "O"),
+            (session.queued_commands.is_some(), "x"),
+            (session.reads_stale, "r"),
+        ];
+        let flags = flags
+            .map(|(is_set, flag)| if is_set { flag } else { "" })
+            .concat();
+        let text = String::from_utf8_lossy;
+        let command = session.last_command.map(CommandId::lowercase_name);
+        format!(
+            "id={id} addr={addr} laddr={laddr} name={name} age={age} idle={idle} flags={flags} db={db} sub=0 psub=0 multi={multi} watch={watch} \
+             qbuf={qbuf} omem={omem} tot-mem={memory} cmd={cmd} user=default resp={resp} lib-name={library} lib-ver={version}\n",
+            id = self.id(),
+            addr = self.peer,
+            laddr = self.local,
+            name = text(&session.name),
+            age = self.age_s(),
+            idle = coarse_time().saturating_sub(active_at).as_secs(),
+            flags = if flags.is_empty() { "N" } else { &flags },
+            db = session.database,
+            multi = session.queued_commands.map_or(-1, usize::cast_signed),
+            watch = session.watched_keys,
+            qbuf = self.memory_for(Memory::Requests),
+            omem = self.memory_for(Memory::Replies) + self.memory_for(Memory::Monitor),
+            memory = self.memory_bytes(),
+            cmd = command.as_deref().unwrap_or("NULL"),
+            resp = session.protocol.number(),
+            library = text(&session.library_name),
+            version = text(&session.library_version),
+        )
+    }
+}

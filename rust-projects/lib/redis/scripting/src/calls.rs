@@ -1,0 +1,109 @@
+//! Executes the Redis commands that a script calls.
+
+use bytes::Bytes;
+use commands::{Command, CommandKind, Context, Overlay, keyspace};
+use mlua::{MultiValue, Value};
+use resp::Reply;
+use storage::Batch;
+
+use crate::limits::{Guard, ITEM_BYTES, Limit, MAX_DATA_BYTES, MAX_MEMORY_BYTES};
+
+/// The data as one script sees it, and the script's changes.
+pub(crate) struct Calls<'a> {
+    context: Context<'a>,
+    is_read_only: bool,
+    overlay: Overlay<'a>,
+    changes: Batch,
+    changed_bytes: usize,
+    failure: Option<commands::Error>,
+}
+
+impl<'a> Calls<'a> {
+    pub(crate) fn new(context: &Context<'a>, is_read_only: bool) -> Self {
+        Self {
+            context: Context {
+                max_reply_bytes: context.max_reply_bytes.min(MAX_MEMORY_BYTES),
+                ..*context
+            },
+            is_read_only,
+            overlay: Overlay::new(context.reader),
+            changes: Batch::new(),
+            changed_bytes: 0,
+            failure: None,
+        }
+    }
+
+    /// Executes the command with the arguments `values`. Returns an error only if the script must stop.
+    pub(crate) fn call(&mut self, values: MultiValue, guard: &Guard) -> mlua::Result<Reply> {
+        guard.check()?;
+        let (mut args, mut bytes) = (Vec::with_capacity(values.len()), 0);
+        for value in values {
+            let arg = match value {
+                Value::String(text) => Bytes::copy_from_slice(&text.as_bytes()),
+                Value::Integer(number) => number.to_string().into(),
+                Value::Number(number) => number.to_string().into(),
+                _ => {
+                    return Ok(Reply::error(
+                        "ERR Lua redis lib command arguments must be strings or integers",
+                    ));
+                }
+            };
+            bytes += ITEM_BYTES + arg.len();
+            if bytes > MAX_DATA_BYTES {
+                return Err(guard.stop(Limit::Command));
+            }
+            args.push(arg);
+        }
+        match self.parse(&args) {
+            Ok(command) => self.execute(&command).map_err(|limit| guard.stop(limit)),
+            Err(message) => Ok(Reply::error(message)),
+        }
+    }
+
+    /// Finds the command, or returns Redis' error message if this script must not call it.
+    fn parse<'b>(&self, args: &'b [Bytes]) -> Result<Command<'b>, &'static str> {
+        let command = Command::parse(args).map_err(|_| match args.first() {
+            None => "ERR Please specify at least one argument for this redis lib call",
+            Some(name) if Command::exists(name) => {
+                "ERR Wrong number of args calling Redis command from script"
+            }
+            Some(_) => "ERR Unknown Redis command called from script",
+        })?;
+        match command.flow() {
+            CommandKind::Write if self.is_read_only => {
+                Err("ERR Write commands are not allowed from read-only scripts.")
+            }
+            CommandKind::Read | CommandKind::Write => Ok(command),
+            _ if command.name() == "SELECT" => Ok(command),
+            _ => Err("ERR This Redis command is not allowed from script"),
+        }
+    }
+
+    fn execute(&mut self, command: &Command<'_>) -> Result<Reply, Limit> {
+        let context = Context {
+            reader: &self.overlay,
+            // As in Redis, a script that has written may finish. Otherwise it could delete a value and fail to store it again.
+            is_full: self.context.is_full && self.changes.is_empty(),
+            ..self.context
+        };
+        let before = self.changes.len();
+        let reply = commands::execute(command, &context, &mut self.changes).map_err(|error| {
+            self.failure = Some(error);
+            Limit::Unreadable
+        })?;
+        self.context.database = command.database_after(&context);
+        let added = &self.changes.ops()[before..];
+        let sizes = added.iter().map(|op| ITEM_BYTES + keyspace::op_bytes(op));
+        self.changed_bytes += sizes.sum::<usize>();
+        if self.changed_bytes > MAX_DATA_BYTES {
+            return Err(Limit::Changes);
+        }
+        self.overlay.apply(added);
+        Ok(reply)
+    }
+
+    /// Returns the changes of all commands, or the error if one of them could not read the data.
+    pub(crate) fn finish(self) -> commands::Result<Batch> {
+        self.failure.map_or(Ok(self.changes), Err)
+    }
+}

@@ -1,0 +1,374 @@
+use bytes::BytesMut;
+use commands::{Command, Database, LocalState, Version};
+use resp::{Protocol, RequestParser};
+use storage::{Direction, Engine, KeyRange, Limits, MemoryEngine, Reader};
+
+use super::*;
+
+/// A clock that advances by one millisecond each time it is read.
+fn fast_clock() -> Duration {
+    thread_local!(static READS: Cell<u64> = const { Cell::new(0) });
+    Duration::from_millis(READS.replace(READS.get() + 1))
+}
+
+fn stopped_clock() -> Duration {
+    Duration::ZERO
+}
+
+struct Store {
+    engine: MemoryEngine,
+    scripts: Interpreter,
+    is_full: bool,
+}
+
+impl Store {
+    fn new(clock: Clock) -> Self {
+        Self {
+            engine: MemoryEngine::new(),
+            scripts: Interpreter::new(clock),
+            is_full: false,
+        }
+    }
+
+    fn execute(&self, args: &[impl AsRef<[u8]>]) -> Reply {
+        let args: Vec<_> = args
+            .iter()
+            .map(|arg| Bytes::copy_from_slice(arg.as_ref()))
+            .collect();
+        let context = Context {
+            reader: &self.engine,
+            version: Version::LATEST,
+            now: commands::clock::StoreTime::at(1),
+            limits: Limits::default(),
+            scripts: Some(&self.scripts),
+            max_reply_bytes: usize::MAX,
+            database: Database::default(),
+            is_full: self.is_full,
+            local: &LocalState::default(),
+        };
+        let mut batch = Batch::new();
+        let reply = commands::execute(&Command::parse(&args).unwrap(), &context, &mut batch);
+        self.engine.write(&batch).unwrap();
+        reply.unwrap()
+    }
+
+    /// Returns the reply in RESP2, with spaces for line breaks.
+    fn send(&self, args: &[impl AsRef<[u8]>]) -> String {
+        let mut text = Vec::new();
+        self.execute(args).encode(Protocol::Resp2, &mut text);
+        String::from_utf8_lossy(&text)
+            .trim_end()
+            .replace("\r\n", " ")
+    }
+
+    fn eval(&self, code: &str) -> String {
+        self.scripts.end_request();
+        self.send(&["EVAL", code, "0"])
+    }
+
+    /// Checks that `code` exceeds `limit`, that its write is undone, and that the next script works.
+    fn expect_stop(&self, code: &str, limit: Limit) {
+        let reply = self.eval(&format!("redis.call('set', 'written', 1) {code}"));
+        assert!(reply.ends_with(&limit.to_string()), "{code}: {reply}");
+        assert_eq!(self.eval("return redis.call('exists', 'written')"), ":0");
+    }
+}
+
+#[test]
+fn scripts_get_the_same_replies_as_in_redis() {
+    test_support::check_scenarios(env!("CARGO_MANIFEST_DIR"), |scenario| {
+        let store = Store::new(stopped_clock);
+        let play = |line: &str| match line.split_once("> ") {
+            Some(("lua", code)) => format!("{line}\n  {}\n", store.eval(code)),
+            Some(("", request)) => {
+                let mut bytes = BytesMut::from(&*format!("{request}\r\n"));
+                let parsed = RequestParser::new(resp::Limits::default()).parse(&mut bytes);
+                format!("{line}\n  {}\n", store.send(&parsed.unwrap().unwrap().args))
+            }
+            _ => format!("{line}\n"),
+        };
+        scenario
+            .lines()
+            .filter(|line| !line.starts_with("  "))
+            .map(play)
+            .collect()
+    });
+}
+
+#[test]
+fn script_cannot_evade_the_time_limit() {
+    let store = Store::new(fast_clock);
+    for code in [
+        "spin()",
+        "while true do pcall(spin) end",
+        "return pcall(pcall, pcall, spin)",
+        "xpcall(spin, spin)",
+        "xpcall(error, spin)",
+        "local function again() return again() end again()",
+        "string.find(('a'):rep(99), ('a*'):rep(50) .. 'b')",
+        "local _ = ('a'):rep(99):gsub(('.-'):rep(50) .. 'b', '')",
+        "string.match(('('):rep(1e6), '%b()')",
+        "while true do string.rep('', 2 ^ 31 - 1) end",
+        "table.insert({}, -2 ^ 31, 1)",
+        "table.sort({('a'):rep(7000):byte(1, -1)}, rawequal)",
+        "math.max(('a'):rep(7900):byte(1, -1))",
+        "bit.bor(('a'):rep(7900):byte(1, -1))",
+        "cjson.decode('[' .. ('1,'):rep(1e6) .. '1]')",
+    ] {
+        let code = format!("local function spin() while true do end end {code}");
+        store.expect_stop(&code, Limit::Time);
+    }
+}
+
+/// One comparison of huge strings can take 0.1 seconds. The 6400 comparisons reach the time limit only if they read the clock 1000 times.
+#[test]
+fn time_is_checked_after_every_few_string_comparisons() {
+    let comparisons = "if s < s then end ".repeat(64);
+    let code = format!("local s = 'a' for i = 1, 100 do {comparisons} end");
+    Store::new(fast_clock).expect_stop(&code, Limit::Time);
+}
+
+/// One instruction calls 180 C functions, and each of them could read megabytes. The instructions alone read the clock fewer than 1000 times.
+#[test]
+fn time_is_checked_between_metamethods_of_one_instruction() {
+    let chain = "t .. '0' .. ".repeat(90);
+    let code = format!(
+        "local u = setmetatable({{}}, {{ __concat = math.floor }})
+        local t = setmetatable({{ [0] = u }}, {{ __concat = rawget }})
+        for _ = 1, 10 do local _ = {chain} u end"
+    );
+    Store::new(fast_clock).expect_stop(&code, Limit::Time);
+}
+
+/// Keys that collide in a large table could make one resize take minutes. Lua gives such keys the last free places, so `pairs` would return them one
+/// after another.
+#[test]
+fn script_cannot_choose_keys_that_collide_in_a_large_table() {
+    // With Lua's own hash functions, all keys of each kind have the same hash.
+    for key in ["2 ^ 52 + i * (2 ^ 32 - 1)", "1000 + i .. ('a'):rep(252)"] {
+        let code = format!(
+            "local t, neighbours, previous = {{}}, 0, 0
+            for i = 1, 1100 do t[{key}] = i end
+            for _, i in pairs(t) do
+                if math.abs(i - previous) == 1 then neighbours = neighbours + 1 end
+                previous = i
+            end
+            return neighbours < 550"
+        );
+        assert_eq!(Store::new(stopped_clock).eval(&code), ":1", "{key}");
+    }
+}
+
+#[test]
+fn garbage_collector_reads_only_the_start_of_a_long_mode() {
+    let store = Store::new(stopped_clock);
+    let is_collected = |mode: &str| {
+        store.eval(&format!(
+            "local weak = setmetatable({{ {{}} }}, {{ __mode = '{mode}' }})
+            for _ = 1, 100000 do local garbage = {{}} end
+            return weak[1] and 0 or 1"
+        ))
+    };
+    assert_eq!(is_collected("kv"), ":1");
+    assert_eq!(is_collected("........v"), ":0");
+}
+
+#[test]
+fn invalid_big_number_becomes_a_string() {
+    // The other nodes of a cluster must be able to parse the reply in RESP3.
+    let reply = Store::new(stopped_clock).execute(&["EVAL", "return {big_number = 'x'}", "0"]);
+    assert_eq!(reply, Reply::Bulk("x".into()));
+}
+
+#[test]
+fn function_in_pcall_can_return_many_values() {
+    let code = "return select('#', pcall(string.byte, ('a'):rep(100), 1, -1))";
+    assert_eq!(Store::new(stopped_clock).eval(code), ":101");
+}
+
+#[test]
+fn json_numbers_are_rounded_to_the_nearest_value() {
+    let code = r#"local text = '10.112345678901234567890'
+        local list = cjson.decode([[ [{"1\"2\\": -3}, true, 4e0, ]] .. text .. ']')
+        return {list[1]['1"2\\'], list[3], list[4] == tonumber(text)}"#;
+    assert_eq!(Store::new(stopped_clock).eval(code), "*3 :-3 :4 :1");
+}
+
+#[test]
+fn scripts_of_one_request_share_the_time_limit() {
+    let store = Store::new(fast_clock);
+    let code = "for i = 1, 2500 do end return 1";
+    assert_eq!([store.eval(code), store.eval(code)], [":1", ":1"]);
+    assert!(store.send(&["EVAL", code, "0"]).contains("took more than"));
+}
+
+/// The calls that `mlua` makes before and after a script also check the time.
+#[test]
+fn time_can_end_at_any_step_of_a_script() {
+    for end in ["return {{ok = 'a'}, {map = {1}}}", "redis.call('unknown')"] {
+        let code = format!("redis.call('set', 'k', 1) pcall(cjson.decode, '[1,') {end}");
+        let is_stopped = |millis| {
+            let store = Store::new(fast_clock);
+            let used = MAX_TIME.saturating_sub(Duration::from_millis(millis));
+            store.scripts.used.set(used);
+            let reply = store.send(&["EVAL", &code, "0"]);
+            let is_stopped = reply.ends_with(&Limit::Time.to_string());
+            assert_eq!(store.send(&["EXISTS", "k"]) == ":0", is_stopped, "{reply}");
+            is_stopped
+        };
+        assert!(!(0..1000).all(is_stopped));
+    }
+}
+
+#[test]
+fn time_before_a_script_runs_counts_towards_the_limit() {
+    let store = Store::new(fast_clock);
+    let mut replies = (0..2000).map(|_| store.send(&["EVAL", "#!lua flags=unknown\n", "0"]));
+    assert!(replies.any(|reply| reply.contains("took more than")));
+}
+
+#[test]
+fn script_cannot_evade_the_memory_limits() {
+    let store = Store::new(stopped_clock);
+    for (code, limit) in [
+        ("pcall(string.rep, 'a', 1 / 0)", Limit::Memory),
+        (
+            "local t = {} for i = 1, 99 do t[i] = select(2, pcall(redis.call, 'echo', i .. big)) end",
+            Limit::Memory,
+        ),
+        (
+            "for i = 1, 20 do pcall(redis.pcall, 'set', i, big) end",
+            Limit::Changes,
+        ),
+        (
+            "local t = {} for i = 1, 999 do t[i] = big end redis.pcall('del', unpack(t))",
+            Limit::Command,
+        ),
+        (
+            "local t = big for i = 1, 25 do t = {t, t} end return t",
+            Limit::Reply,
+        ),
+        ("local t = {} t[1] = t return t", Limit::Depth),
+        ("local t = {} t.map = t return t", Limit::Depth),
+    ] {
+        store.expect_stop(&format!("local big = ('a'):rep(1e6) {code}"), limit);
+    }
+}
+
+/// Each error contains the name of the called function, and is stored outside of Lua's memory.
+#[test]
+fn caught_errors_count_towards_the_memory_limit() {
+    let name = "f".repeat(30_000);
+    let code =
+        format!("local {name} = redis.call for i = 1, 3000 do pcall(function() {name}() end) end");
+    Store::new(stopped_clock).expect_stop(&code, Limit::Memory);
+}
+
+#[test]
+fn script_cannot_reach_dangerous_functions() {
+    let store = Store::new(stopped_clock);
+    let names = "load loadstring loadfile dofile require package io os debug print newproxy collectgarbage getfenv setfenv coroutine";
+    for name in names.split(' ') {
+        let reply = store.eval(&format!("return _G.{name}"));
+        assert!(reply.contains("nonexistent global variable"), "{name}");
+    }
+    let hidden = "return string.dump or ('').dump or ('').gfind or getmetatable('') or getmetatable(_G) or 7";
+    assert_eq!(store.eval(hidden), ":7");
+}
+
+#[test]
+fn error_says_which_lua_library_is_missing() {
+    for name in ["struct", "cmsgpack"] {
+        let reply = Store::new(stopped_clock).eval(&format!("return {name}.pack('')"));
+        assert!(reply.contains(&format!("not have the Lua library '{name}'")));
+    }
+}
+
+#[test]
+fn known_attacks_on_the_interpreter_get_an_error() {
+    let store = Store::new(stopped_clock);
+    for (code, message) in [
+        ("\x1bLuaQ", "binary chunk"),
+        ("unpack({}, -2 ^ 31, 2 ^ 31 - 1)", "too many results"),
+        ("unpack({}, 0, 2 ^ 31 - 1)", "too many results"),
+        (
+            "string.find(('a'):rep(3e5), ('a?'):rep(3e5))",
+            "too complex",
+        ),
+        (
+            "local function f() return tostring(setmetatable({}, {__tostring = f})) end f()",
+            "stack overflow",
+        ),
+        (
+            "error(setmetatable({}, {__index = error, __tostring = error}))",
+            "unknown error",
+        ),
+        (&"(".repeat(9000), "too many syntax levels"),
+        (&" ".repeat(70_000), "the limit is 65536"),
+    ] {
+        let reply = store.eval(code);
+        assert!(
+            reply.starts_with("-ERR") && reply.contains(message),
+            "{reply}"
+        );
+    }
+}
+
+/// Lua does not count the variables of an assignment as syntax levels, but the parser recurses for each one. This needs more than 1 MB of stack.
+#[test]
+fn deepest_recursion_of_the_parser_fits_on_the_stack() {
+    let levels = (0..95).map(|level| "a,".repeat(190 - 2 * level) + "a = function() ");
+    let code = levels.collect::<String>() + &"end ".repeat(95);
+    assert!(Store::new(stopped_clock).eval(&code).contains("readonly"));
+}
+
+#[test]
+fn script_leaves_nothing_for_the_next_script() {
+    let store = Store::new(stopped_clock);
+    let code =
+        "local seen = {rawget(_G, 'x') or 0, #table, string.len('ab'), redis.call('echo', 'a')}
+        rawset(_G, 'x', 1) table.insert(table, 1) string.len = error redis.call = error
+        return seen";
+    assert_eq!(
+        [store.eval(code), store.eval(code)],
+        ["*4 :0 :0 :2 $1 a"; 2]
+    );
+    let code = "local number = math.random(1e9) math.randomseed(1) return number";
+    store.eval(code);
+    assert_ne!(store.eval(code), store.eval(code));
+}
+
+#[test]
+fn script_cache_is_bounded_and_keeps_loaded_scripts() {
+    let store = Store::new(stopped_clock);
+    store.send(&["SCRIPT", "LOAD", "return 1"]);
+    for number in 0..150 {
+        store.eval(&format!("return {number:60000}"));
+    }
+    let stored = store.engine.scan(&KeyRange::all(), Direction::Forward);
+    assert!(stored.map(|pair| pair.unwrap().1.len()).sum::<usize>() < 8 << 20);
+    assert_eq!(
+        store.send(&["EVALSHA", &script::sha1_hex(b"return 1"), "0"]),
+        ":1"
+    );
+}
+
+#[test]
+fn script_that_has_written_may_exceed_the_memory_limit() {
+    let mut store = Store::new(stopped_clock);
+    store.send(&["SET", "a", "1"]);
+    store.is_full = true;
+    assert!(store.eval("redis.call('set', 'b', 2)").starts_with("-OOM"));
+    store.eval("redis.call('set', 'b', redis.call('getdel', 'a'))");
+    assert_eq!(store.send(&["GET", "b"]), "$1 1");
+    assert!(
+        store
+            .eval("#!lua\nredis.call('del', 'b')")
+            .starts_with("-OOM")
+    );
+    assert_eq!(store.eval("#!lua flags=no-writes\nreturn 1"), ":1");
+    assert_eq!(
+        store.eval("#!lua flags=allow-oom\nreturn redis.call('incr', 'b')"),
+        ":2"
+    );
+}

@@ -1,0 +1,515 @@
+//! Tests of `kvs-server --store`: servers that keep their data in a cluster, while its regions split and merge.
+
+mod scenarios;
+
+use std::net::TcpStream;
+use std::process::{Command, Stdio};
+use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::SeqCst};
+use std::time::SystemTime;
+
+use resp::{Client, Reply};
+use storage::{Direction, KeyRange, Reader};
+use test_support::client_commands::exchange;
+use test_support::{
+    DEADLINE, FakeClock, Process, call, connect, free_ports, leader, memory_bytes, skip, until,
+};
+
+use crate::lost::Lost;
+use crate::support::Cluster;
+
+/// Starts a cluster whose regions in the namespace `shop` change every 100 ms.
+fn cluster(nodes: usize) -> Cluster {
+    let keys = ["account2", "account5", "b", "counter1", "k"];
+    let splits = keys.map(|key| format!("--split-at=keyproof/shop%00r{key}"));
+    let cluster = Cluster::start_with(
+        nodes,
+        [&splits[..], &["--split-interval-ms=100".into()]].concat(),
+    );
+    cluster.engine("shop");
+    cluster
+}
+
+fn server_command(cluster: &Cluster, port: u16) -> Command {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_test-server"));
+    command.arg(format!("--store={}", cluster.address("shop")));
+    command
+        .arg(format!("--addr=127.0.0.1:{port}"))
+        .stdin(Stdio::piped());
+    command
+}
+
+fn server(cluster: &Cluster) -> (Process, u16) {
+    let port = free_ports(1).start;
+    let process = Process::start(server_command(cluster, port)).unwrap();
+    connect(port);
+    (process, port)
+}
+
+fn pipeline(client: &mut Client<TcpStream>, requests: &[&str]) -> Option<Reply> {
+    for request in requests {
+        client
+            .send(&request.split(' ').map(str::as_bytes).collect::<Vec<_>>())
+            .ok()?;
+    }
+    requests
+        .iter()
+        .try_fold(Reply::OK, |_, _| client.receive().ok())
+}
+
+fn sum(reply: &Reply) -> i64 {
+    match reply {
+        Reply::Array(items) => items.iter().map(sum).sum(),
+        Reply::Bulk(text) => str::from_utf8(text).unwrap().parse().unwrap(),
+        Reply::Null => 0,
+        other => panic!("{other:?}"),
+    }
+}
+
+const ACCOUNTS: &str =
+    "MGET account0 account1 account2 account3 account4 account5 account6 account7";
+
+/// The numbers of changes that clients have sent.
+#[derive(Default)]
+struct Counts {
+    acknowledged: AtomicI64,
+    unknown: AtomicI64,
+    stop: AtomicBool,
+}
+
+/// Increments counters and moves money, until the test stops or the server is killed. Each change adds 1 to one counter.
+fn work(number: usize, port: u16, counts: &Counts) {
+    let mut client = Client::connect(("127.0.0.1", port), DEADLINE).unwrap();
+    for round in (number..).take_while(|_| !counts.stop.load(SeqCst)) {
+        let count = format!("INCR counter{}", number % 4);
+        let (take, give) = (
+            format!("DECRBY account{} 7", round % 8),
+            format!("INCRBY account{} 7", round * 3 % 7),
+        );
+        let reply = match number % 2 {
+            0 => pipeline(&mut client, &[&count]),
+            _ => pipeline(&mut client, &["MULTI", &take, &give, &count, "EXEC"]),
+        };
+        match reply {
+            Some(Reply::Error(text))
+                if text.starts_with("BUSY") || text.starts_with("CLUSTERDOWN") =>
+            {
+                continue;
+            }
+            Some(Reply::Error(text)) => assert!(text.starts_with("UNKNOWN"), "{text}"),
+            Some(_) => {
+                counts.acknowledged.fetch_add(1, SeqCst);
+                if let Some(balances @ Reply::Array(_)) = (round % 8 == 0)
+                    .then(|| pipeline(&mut client, &[ACCOUNTS]))
+                    .flatten()
+                {
+                    assert_eq!(sum(&balances), 0);
+                }
+                continue;
+            }
+            None => {}
+        }
+        counts.unknown.fetch_add(1, SeqCst);
+        return;
+    }
+}
+
+#[test]
+fn changes_count_once_while_a_server_and_a_node_are_killed() {
+    let mut cluster = cluster(3);
+    let mut servers: Vec<_> = (0..3).map(|_| server(&cluster)).collect();
+    let counts = &Counts::default();
+    let progress = || {
+        let goal = counts.acknowledged.load(SeqCst) + 300;
+        until("the clients make progress", || {
+            (counts.acknowledged.load(SeqCst) >= goal).then_some(())
+        });
+    };
+    std::thread::scope(|scope| {
+        for number in 0..64 {
+            let port = servers[number % 3].1;
+            scope.spawn(move || work(number, port, counts));
+        }
+        let faults = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
+            progress();
+            cluster.kill(leader(cluster.place.port(1)));
+            progress();
+            servers.pop();
+            progress();
+        }));
+        counts.stop.store(true, SeqCst);
+        faults.unwrap();
+    });
+    let read = |request: &str| {
+        sum(&test_support::ask(
+            servers[0].1,
+            &request.split(' ').collect::<Vec<_>>(),
+        ))
+    };
+    let extra = read("MGET counter0 counter1 counter2 counter3") - counts.acknowledged.load(SeqCst);
+    assert!(
+        (0..=counts.unknown.load(SeqCst)).contains(&extra),
+        "{extra}"
+    );
+    assert_eq!(read(ACCOUNTS), 0);
+}
+
+#[test]
+fn watch_sees_changes_through_another_server() {
+    let cluster = cluster(1);
+    let servers = [server(&cluster), server(&cluster)];
+    let [mut watcher, mut other] = servers.each_ref().map(|(_, port)| connect(*port));
+    for (changes, is_aborted) in [
+        (&["GET k"][..], false),
+        (&["SET k 1", "PING", "DEL k"], true),
+        (&["SET a 1"], false),
+    ] {
+        call(&mut watcher, &["WATCH", "k"]);
+        pipeline(&mut other, changes).unwrap();
+        let reply = pipeline(&mut watcher, &["MULTI", "INCR a", "EXEC"]).unwrap();
+        assert_eq!(
+            !matches!(reply, Reply::Array(_)),
+            is_aborted,
+            "{changes:?}: {reply:?}"
+        );
+    }
+}
+
+#[test]
+fn replies_about_the_server_in_a_transaction_are_limited() {
+    let cluster = cluster(1);
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--max-client-memory-mib=16");
+    let _server = Process::start(command).unwrap();
+    let requests = [
+        &["MULTI", "INCR k"][..],
+        &["COMMAND"; 400],
+        &["INCR k", "EXEC"],
+    ]
+    .concat();
+    let Some(Reply::Array(replies)) = pipeline(&mut connect(port), &requests) else {
+        panic!("EXEC has failed");
+    };
+    assert!(matches!(replies[1], Reply::Array(_)));
+    assert!(matches!(&replies[400], Reply::Error(text) if text.contains("ask for less")));
+    assert_eq!(replies[401], Reply::Integer(2));
+}
+
+/// Runs `prepare` on a server with a budget of 64 MiB. Then sends `command` for a key in each of 40 regions at once, from two connections each.
+/// The command gets `further_keys` too. Returns the server's peak memory in MiB.
+#[cfg(target_os = "linux")]
+fn peak_mib(prepare: &[String], command: &str, further_keys: &[&str]) -> u64 {
+    let regions = || (10..50).map(|number| number.to_string());
+    let splits = regions().map(|key| format!("--split-at=keyproof/shop%00r{key}"));
+    let cluster = Cluster::start_with(1, splits.collect());
+    cluster.engine("shop");
+    let port = free_ports(1).start;
+    let mut server = server_command(&cluster, port);
+    server.arg("--max-client-memory-mib=64");
+    let server = Process::start(server).unwrap();
+    let prepare = Vec::from_iter(prepare.iter().map(String::as_str));
+    pipeline(&mut connect(port), &prepare).unwrap();
+    let keys = regions().chain(regions());
+    let mut clients = Vec::from_iter(keys.map(|key| (key, connect(port))));
+    // A task gets the queue of its region only if the server knows this region.
+    for (key, client) in &mut clients {
+        call(client, &["GET", key]);
+    }
+    for (key, client) in &mut clients {
+        let request = [&[command, key], further_keys].concat();
+        let request = Vec::from_iter(request.into_iter().map(str::as_bytes));
+        client.send(&request).unwrap();
+        client.flush().unwrap();
+    }
+    // The server closes connections that exceed the budget.
+    for (_, client) in &mut clients {
+        drop(client.receive());
+    }
+    memory_bytes(server.id(), "VmHWM") >> 20
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn large_replies_to_many_connections_count_towards_the_budget() {
+    let peak = peak_mib(&["SETRANGE large 7000000 x".into()], "MGET", &["large"; 4]);
+    assert!(peak < 400, "{peak}");
+}
+
+#[test]
+#[cfg(target_os = "linux")]
+fn memory_for_fetched_values_does_not_grow_with_the_number_of_regions() {
+    let keys = Vec::from_iter((0..250).map(|number| format!("z{number}")));
+    let sets = keys
+        .iter()
+        .map(|key| format!("SET {key} {}", "x".repeat(65_000)));
+    let keys = Vec::from_iter(keys.iter().map(String::as_str));
+    let peak = peak_mib(&Vec::from_iter(sets), "EXISTS", &keys);
+    assert!(peak < 400, "{peak}");
+}
+
+#[test]
+fn pipeline_of_slow_scripts_lets_other_clients_write() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let (mut slow, mut other) = (connect(port), connect(port));
+    let script = ["EVAL", "while true do end", "2", "x", "y"].map(str::as_bytes);
+    (0..200).for_each(|_| slow.send(&script).unwrap());
+    slow.send(&["MSET", "last", "1", "y", "1"].map(str::as_bytes))
+        .unwrap();
+    assert!(matches!(slow.receive().unwrap(), Reply::Error(_)));
+    assert_eq!(pipeline(&mut other, &["MSET a 1 b 2"]), Some(Reply::OK));
+    assert_eq!(call(&mut other, &["GET", "last"]), Reply::Null);
+}
+
+#[test]
+fn script_that_keeps_conflicting_lets_other_clients_write() {
+    let cluster = cluster(1);
+    let [(_server, port), (_second, second_port)] = [(); 2].map(|()| server(&cluster));
+    let (mut slow, mut other, stop) = (connect(port), connect(port), AtomicBool::new(false));
+    let script = "redis.call('get', 'hot') for i = 1, 1e6 do end return redis.call('incr', 'x')";
+    let replies = std::thread::scope(|scope| {
+        scope.spawn(|| {
+            let mut hot = connect(second_port);
+            while !stop.load(SeqCst) {
+                call(&mut hot, &["INCR", "hot"]);
+            }
+        });
+        until("the key is being written", || {
+            (call(&mut other, &["GET", "hot"]) != Reply::Null).then_some(())
+        });
+        slow.send(&["EVAL", script, "2", "x", "y"].map(str::as_bytes))
+            .unwrap();
+        slow.flush().unwrap();
+        let replies = [(); 5].map(|()| pipeline(&mut other, &["MSET a 1 b 2"]));
+        stop.store(true, SeqCst);
+        replies
+    });
+    assert_eq!(replies, [const { Some(Reply::OK) }; 5]);
+    // The others have not waited until the script failed.
+    assert_eq!(slow.receive().unwrap(), Reply::Integer(1));
+}
+
+#[test]
+fn transaction_does_not_keep_keys_that_are_too_long() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    // Locks for these keys would exceed the size of a transaction.
+    let keys = ["a", "b", "c"].map(|letter| letter.repeat(3 << 20));
+    let request = ["DEL", &keys[0], &keys[1], &keys[2]];
+    assert_eq!(call(&mut connect(port), &request), Reply::Integer(0));
+}
+
+#[test]
+fn flushall_deletes_more_keys_than_one_transaction_holds() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let mut client = connect(port);
+    for part in 0..17 {
+        let pairs = (0..1000).map(|number| format!(" {}{part}.{number} 1", ["a", "z"][part % 2]));
+        let reply = pipeline(
+            &mut client,
+            &[&format!("MSET{}", pairs.collect::<String>())],
+        );
+        assert_eq!(reply, Some(Reply::OK));
+    }
+    assert_eq!(call(&mut client, &["DBSIZE"]), Reply::Integer(17_000));
+    assert_eq!(
+        pipeline(&mut client, &["FLUSHALL", "SET z 1", "DBSIZE"]),
+        Some(Reply::Integer(1))
+    );
+}
+
+#[test]
+fn expired_keys_are_removed_from_the_cluster() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    assert_eq!(
+        call(&mut connect(port), &["SET", "k", "1", "PX", "1"]),
+        Reply::OK
+    );
+    let engine = cluster.engine("shop");
+    until("the key is removed", || {
+        engine
+            .scan(&KeyRange::all(), Direction::Forward)
+            .next()
+            .is_none()
+            .then_some(())
+    });
+}
+
+/// Calls `check` while another client repeats a pipeline.
+fn while_repeating(port: u16, requests: &[&str], check: impl FnOnce()) {
+    let (running, stopped) = std::sync::mpsc::channel::<()>();
+    std::thread::scope(|scope| {
+        scope.spawn(move || {
+            let mut client = connect(port);
+            while stopped.try_recv() == Err(std::sync::mpsc::TryRecvError::Empty) {
+                pipeline(&mut client, requests).unwrap();
+            }
+        });
+        check();
+        drop(running);
+    });
+}
+
+#[test]
+fn expired_key_is_removed_while_another_one_is_rewritten() {
+    let cluster = cluster(1);
+    let (_server, port) = server(&cluster);
+    let (engine, head) = (cluster.engine("shop"), b"rcold");
+    while_repeating(port, &["SET hot 1 PX 1"], || {
+        pipeline(&mut connect(port), &["SET cold 1"]).unwrap();
+        assert!(engine.contains(head).unwrap());
+        pipeline(&mut connect(port), &["PEXPIRE cold 100"]).unwrap();
+        until("the key is removed", || {
+            (!engine.contains(head).unwrap()).then_some(())
+        });
+    });
+}
+
+#[test]
+fn others_are_served_between_the_slow_commands_of_an_exec() {
+    let cluster = cluster(1);
+    let port = free_ports(1).start;
+    let mut command = server_command(&cluster, port);
+    command.arg("--threads=1");
+    let _server = Process::start(command).unwrap();
+    let requests = [&["MULTI"][..], &["INFO commandstats"; 200], &["EXEC"]].concat();
+    let pings = |info: &Reply| {
+        format!("{info:?}")
+            .split_once("cmdstat_ping")
+            .map(|(_, rest)| rest[..20].to_owned())
+    };
+    while_repeating(port, &["PING"], || {
+        until("a PING is answered during EXEC", || {
+            let Some(Reply::Array(infos)) = pipeline(&mut connect(port), &requests) else {
+                panic!("EXEC has failed");
+            };
+            (pings(&infos[0]) != pings(&infos[199])).then_some(())
+        });
+    });
+}
+
+#[test]
+fn absolute_expiry_uses_the_corrected_clock_of_the_cluster() {
+    let cluster = Cluster::place(1);
+    let place = &cluster.place;
+    let Some(clock) = FakeClock::new(&place.path().join("clock")) else {
+        return skip("libfaketime is not installed");
+    };
+    clock.set_offset(3600).unwrap();
+    let addresses = [format!("127.0.0.1:{}", place.port(1)), place.peer_addr(1)];
+    let mut command = place.command(1, addresses);
+    clock.attach(&mut command);
+    let _node = Process::start(command).unwrap();
+    cluster.engine("shop");
+    clock.set_offset(0).unwrap();
+
+    let (_server, port) = server(&cluster);
+    let mut client = connect(port);
+    let soon = SystemTime::UNIX_EPOCH.elapsed().unwrap().as_secs() + 1800;
+    until("the cluster accepts the corrected clock", || {
+        call(&mut client, &["SET", "k", "1", "EXAT", &soon.to_string()]);
+        (call(&mut client, &["EXISTS", "k"]) == Reply::Integer(1)).then_some(())
+    });
+    let ttl = call(&mut client, &["TTL", "k"]);
+    assert!(matches!(ttl, Reply::Integer(1500..=1800)), "{ttl:?}");
+}
+
+#[test]
+fn garbage_collection_keeps_what_a_view_needs() {
+    let cluster = cluster(1);
+    let engine = cluster.engine("shop");
+    let view = engine.view().unwrap();
+    let collect = || {
+        until("the cluster's time advances", || {
+            (engine.view().unwrap().timestamp().physical_ms() > view.timestamp().physical_ms())
+                .then_some(())
+        });
+        engine.collect_garbage(std::time::Duration::ZERO).unwrap();
+        view.get(b"k")
+    };
+    assert!(view.keep("test", 600).unwrap());
+    assert_eq!(collect().unwrap(), None);
+    view.keep("test", 0).unwrap();
+    assert!(collect().unwrap_err().to_string().contains("safe point"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn garbage_collection_passes_many_locks_with_long_keys() {
+    let cluster = Cluster::start(1);
+    let engine = cluster.engine("shop");
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let keys: Vec<_> = (0..300)
+        .map(|number| format!("keyproof/shop\0r{number:08170}"))
+        .collect();
+    for part in keys.chunks(50) {
+        let part: Vec<_> = part.iter().map(String::as_str).collect();
+        lost.prewrite(&keys[0], &part, 0, false).await;
+    }
+    engine.collect_garbage(std::time::Duration::ZERO).unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn locked_key_fails_no_command_for_other_keys() {
+    let cluster = Cluster::start(1);
+    cluster.engine("shop");
+    let (_server, port) = server(&cluster);
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rlocked";
+    lost.prewrite(key, &[key], 600_000, false).await;
+    let mut clients = Vec::new();
+    for key in ["locked", "a", "d", "locked", "b", "e", "locked", "c", "f"] {
+        for name in ["GET", "INCR"] {
+            let mut client = connect(port);
+            client.send(&[name.as_bytes(), key.as_bytes()]).unwrap();
+            client.flush().unwrap();
+            clients.push((key, client));
+        }
+    }
+    for (key, mut client) in clients {
+        let reply = client.receive().unwrap();
+        assert_eq!(
+            matches!(reply, Reply::Error(_)),
+            key == "locked",
+            "{key}: {reply:?}"
+        );
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn scan_that_times_out_fails_no_other_command() {
+    let cluster = Cluster::start(1);
+    cluster.engine("shop");
+    let (_server, port) = server(&cluster);
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rlocked";
+    lost.prewrite(key, &[key], 60_000, false).await;
+    // The commands of a pipeline share a transaction.
+    let replies = exchange(port, "DBSIZE\r\nEXISTS other\r\nQUIT\r\n");
+    assert!(
+        replies.starts_with("-BUSY") && replies.contains(":0"),
+        "{replies}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn expired_keys_that_are_locked_are_skipped() {
+    let cluster = Cluster::start(1);
+    let (engine, mut batch) = (cluster.engine("shop"), storage::Batch::new());
+    commands::keyspace::set(&mut batch, b"used", b"", Some(1));
+    commands::keyspace::set(&mut batch, b"written", b"", Some(1));
+    commands::keyspace::set(&mut batch, b"later", b"", Some(2));
+    storage::Engine::write(&engine, &batch).unwrap();
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rused";
+    lost.lock(key, &[key], 600_000).await;
+    let mut lost = Lost::begin(&cluster, &cluster.transactions().await).await;
+    let key = "keyproof/shop\0rwritten";
+    lost.prewrite(key, &[key], 600_000, false).await;
+    let _server = server(&cluster);
+    until("the other key is removed", || {
+        (!engine.contains(b"rlater").unwrap()).then_some(())
+    });
+    assert!(engine.contains(b"rused").unwrap());
+}

@@ -1,0 +1,464 @@
+//! The clients of a simulation. Each client sends a request to a server, waits for the answer, and pauses before the next request. The history of
+//! each key is recorded, and must be linearizable.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use history::{Call, Operation, Told, Verdict, search};
+use raft::{NodeId, Time};
+use replica::{Answer, Client, Request};
+use resp::Reply;
+use simulation::Random;
+
+use crate::cluster::{Cluster, Notification, Stepped};
+use crate::counters::Sometimes;
+use crate::invariants::{ExactlyOnce, MonotonicReads, Violation, broken};
+
+/// Maximum number of operations on a key. Clients then use a new key, so that the check of the history does not take too long.
+const MAX_OPERATIONS: usize = 48;
+/// Maximum number of states that the linearizability check of one key's history visits.
+const MAX_STATES: usize = 50_000;
+
+/// Increments a counter by a read and a write, so that a script that sees an outdated value loses an increment.
+const INCREMENT_SCRIPT: &str =
+    "local n = (redis.call('get', KEYS[1]) or 0) + 1 redis.call('set', KEYS[1], n) return n";
+
+/// The request that the client has sent last. An increment with WATCH consists of three requests.
+#[derive(Clone, Copy, Debug)]
+enum WatchStage {
+    Watch,
+    Get { watch: u64 },
+    Exec { value: i64 },
+}
+
+/// A key with the history of its operations.
+#[derive(Debug, Default)]
+struct Key {
+    name: String,
+    calls: Vec<Call>,
+    /// Number of operations on the key that have no answer yet.
+    open: usize,
+}
+
+/// One operation of a request that has no answer yet.
+#[derive(Clone, Debug)]
+struct Part {
+    key: usize,
+    call: usize,
+    at_least: i64,
+}
+
+#[derive(Debug)]
+struct Waiting {
+    client: usize,
+    node: NodeId,
+    reads: bool,
+    parts: Vec<Part>,
+    stage: Option<WatchStage>,
+}
+
+/// All clients of a simulation, and the histories of the keys that they use.
+#[derive(Debug)]
+pub(crate) struct Clients {
+    random: Random,
+    /// Time of each client's next request; `None` while the client waits for an answer.
+    next: Vec<Option<Time>>,
+    think_us: u64,
+    retired: bool,
+    waiting: BTreeMap<Client, Waiting>,
+    /// All keys that the clients have used.
+    keys: Vec<Key>,
+    /// Positions in `keys` of the keys in use. Clients choose one of them at random.
+    current: Vec<usize>,
+    /// Number of requests and answers so far. It serves as the time in the histories, and as a unique value for each write.
+    moments: u64,
+    exactly_once: ExactlyOnce,
+    monotonic_reads: MonotonicReads,
+    /// Number of linearizable histories, and number of histories whose check took too long.
+    pub(crate) judged: (u64, u64),
+    /// Number of requests that were executed.
+    pub(crate) served: u64,
+}
+
+/// Returns whether the key at position `slot` of `Clients::current` is a counter. At even positions, the keys are registers.
+fn is_counter(slot: usize) -> bool {
+    slot % 2 == 1
+}
+
+impl Clients {
+    pub(crate) fn new(mut random: Random) -> Self {
+        let clients = random.between(2, 6);
+        Self::of(clients, random)
+    }
+
+    /// Creates this number of clients.
+    pub(crate) fn of(clients: u64, mut random: Random) -> Self {
+        let slots = usize::try_from(random.between(2, 6)).unwrap_or(2);
+        let think_us = random.between(1, 10) * 4000;
+        let mut all = Self {
+            next: (0..clients)
+                .map(|client| Some(Time::from_millis(200 + client)))
+                .collect(),
+            random,
+            think_us,
+            retired: false,
+            waiting: BTreeMap::new(),
+            keys: Vec::new(),
+            current: Vec::new(),
+            moments: 0,
+            exactly_once: ExactlyOnce::default(),
+            monotonic_reads: MonotonicReads::default(),
+            judged: (0, 0),
+            served: 0,
+        };
+        for slot in 0..slots {
+            let key = all.new_key(slot);
+            all.current.push(key);
+        }
+        all
+    }
+
+    fn new_key(&mut self, slot: usize) -> usize {
+        let kind = if is_counter(slot) { 'c' } else { 'r' };
+        let name = format!("{kind}{slot}.{}", self.keys.len());
+        self.keys.push(Key {
+            name,
+            ..Key::default()
+        });
+        self.keys.len() - 1
+    }
+
+    /// Returns the time at which a client sends the next request; `None` if all clients wait for answers.
+    pub(crate) fn next_time(&self) -> Option<Time> {
+        self.next.iter().flatten().min().copied()
+    }
+
+    pub(crate) fn is_idle(&self) -> bool {
+        self.waiting.is_empty()
+    }
+
+    /// Stops all clients from sending further requests.
+    pub(crate) fn retire(&mut self) {
+        self.retired = true;
+        self.next.fill(None);
+    }
+
+    /// Sends the requests whose time has come.
+    pub(crate) fn ask(&mut self, cluster: &mut Cluster) -> Stepped {
+        let now = cluster.now();
+        for client in 0..self.next.len() {
+            if self.next[client].is_some_and(|at| at <= now) {
+                self.ask_one(client, cluster)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn ask_one(&mut self, client: usize, cluster: &mut Cluster) -> Stepped {
+        let now = cluster.now();
+        let running: Vec<_> = cluster
+            .ids()
+            .filter(|&id| cluster.replica(id).is_some())
+            .collect();
+        let Some(node) = self.random.pick(&running) else {
+            self.next[client] = Some(now + Time::from_millis(50));
+            return Ok(());
+        };
+        self.next[client] = None;
+        let reads = self.random.chance(400);
+        let mut parts = Vec::new();
+        let mut request = Request::new();
+        let count = if self.random.chance(150) { 2 } else { 1 };
+        for _ in 0..count {
+            let (part, words) = self.operation(reads);
+            parts.push(part);
+            request.push(words);
+        }
+        if !reads && self.random.chance(50) {
+            // Write a key that expires. No client reads it, but the servers' hashes include it.
+            let words = ["SET", "expiring", "x", "PX", "40"];
+            request.push(
+                words
+                    .map(|word| Bytes::from_static(word.as_bytes()))
+                    .to_vec(),
+            );
+        }
+        if cluster.network.is_partitioned() {
+            cluster.counters.add(Sometimes::AskedInPartition);
+        }
+        let mut stage = None;
+        if request.len() == 1 && request[0][0] == "INCR" && self.random.chance(300) {
+            request[0][0] = "WATCH".into();
+            stage = Some(WatchStage::Watch);
+        }
+        self.send(
+            Waiting {
+                client,
+                node,
+                reads,
+                parts,
+                stage,
+            },
+            request,
+            cluster,
+        )
+    }
+
+    /// Sends the next request of an increment with WATCH, or ends the increment.
+    fn continue_watch(
+        &mut self,
+        mut waiting: Waiting,
+        replies: &[Reply],
+        cluster: &mut Cluster,
+    ) -> Stepped {
+        let key = Bytes::from(self.keys[waiting.parts[0].key].name.clone());
+        let number = value(replies.last())?;
+        let (stage, request) = match waiting.stage {
+            Some(WatchStage::Watch) => (
+                WatchStage::Get {
+                    watch: number.cast_unsigned(),
+                },
+                vec![vec!["GET".into(), key]],
+            ),
+            Some(WatchStage::Get { watch }) => {
+                let value = number + 1;
+                let set = vec!["SET".into(), key, value.to_string().into()];
+                (
+                    WatchStage::Exec { value },
+                    vec![set, replica::exec_command(&[watch])],
+                )
+            }
+            Some(WatchStage::Exec { value }) if replies.last() == Some(&Reply::OK) => {
+                cluster.counters.add(Sometimes::WatchHeld);
+                let answer = Answer::Replies(vec![Reply::Integer(value)]);
+                return self.answered(&waiting, &answer, cluster.now());
+            }
+            _ => {
+                cluster.counters.add(Sometimes::WatchAborted);
+                return self.answered(&waiting, &Answer::Stale, cluster.now());
+            }
+        };
+        waiting.reads = matches!(stage, WatchStage::Get { .. });
+        waiting.stage = Some(stage);
+        self.send(waiting, request, cluster)
+    }
+
+    fn send(&mut self, waiting: Waiting, request: Request, cluster: &mut Cluster) -> Stepped {
+        let node = waiting.node;
+        let asked = if waiting.reads {
+            cluster.read(node, request)?
+        } else {
+            cluster.write(node, request)?
+        };
+        self.waiting.insert(asked, waiting);
+        // The server may have crashed while it processed this request.
+        if cluster.replica(node).is_none() {
+            self.stopped(node, cluster)?;
+        }
+        Ok(())
+    }
+
+    /// Chooses a random operation on a random key, and records its start. If `reads` is true, the operation only reads.
+    fn operation(&mut self, reads: bool) -> (Part, Vec<Bytes>) {
+        let slot = usize::try_from(self.random.below(self.current.len() as u64)).unwrap_or(0);
+        if self.keys[self.current[slot]].calls.len() >= MAX_OPERATIONS {
+            self.current[slot] = self.new_key(slot);
+        }
+        let key = self.current[slot];
+        self.moments += 1;
+        let operation = match (reads || self.random.chance(100), is_counter(slot)) {
+            (true, _) => Operation::Get,
+            (false, true) => Operation::Increment,
+            (false, false) => Operation::Set(i64::try_from(self.moments).unwrap_or(0)),
+        };
+        let name = Bytes::from(self.keys[key].name.clone());
+        let words = match operation {
+            Operation::Get => vec![Bytes::from_static(b"GET"), name],
+            Operation::Increment if self.random.chance(300) => {
+                vec!["EVAL".into(), INCREMENT_SCRIPT.into(), "1".into(), name]
+            }
+            Operation::Increment => vec![Bytes::from_static(b"INCR"), name],
+            Operation::Set(value) => {
+                vec![Bytes::from_static(b"SET"), name, value.to_string().into()]
+            }
+            Operation::Delete => vec![Bytes::from_static(b"DEL"), name],
+        };
+        let known = &mut self.keys[key];
+        known.open += 1;
+        known.calls.push(Call {
+            operation,
+            called: self.moments,
+            returned: None,
+        });
+        let at_least = self.monotonic_reads.begin(&known.name);
+        let call = known.calls.len() - 1;
+        let part = Part {
+            key,
+            call,
+            at_least,
+        };
+        (part, words)
+    }
+
+    /// Processes a notification from the cluster: a server has answered a client, or has stopped.
+    pub(crate) fn notice(&mut self, occurrence: &Notification, cluster: &mut Cluster) -> Stepped {
+        match occurrence {
+            Notification::Stopped(node) => self.stopped(*node, cluster),
+            Notification::Answered {
+                node,
+                client,
+                answer,
+            } => {
+                let Some(waiting) = self.waiting.remove(client) else {
+                    return Ok(());
+                };
+                if let Answer::Replies(replies) = answer {
+                    count_served(*node, &waiting, cluster);
+                    if waiting.stage.is_some() {
+                        return self.continue_watch(waiting, replies, cluster);
+                    }
+                }
+                self.answered(&waiting, answer, cluster.now())
+            }
+        }
+    }
+
+    /// Handles the stop of a server. Its clients never learn the outcome of their open requests.
+    fn stopped(&mut self, node: NodeId, cluster: &Cluster) -> Stepped {
+        let orphaned: Vec<_> = self
+            .waiting
+            .extract_if(.., |_, waiting| waiting.node == node)
+            .collect();
+        orphaned
+            .into_iter()
+            .try_for_each(|(_, waiting)| self.answered(&waiting, &Answer::Unknown, cluster.now()))
+    }
+
+    fn answered(&mut self, waiting: &Waiting, answer: &Answer, now: Time) -> Stepped {
+        let think = self.random.micros(0, self.think_us);
+        if !self.retired {
+            self.next[waiting.client] = Some(now + think);
+        }
+        self.moments += 1;
+        for (position, part) in waiting.parts.iter().enumerate() {
+            match answer {
+                Answer::Replies(replies) => {
+                    let value = value(replies.get(position))?;
+                    self.returned(part, value)?;
+                }
+                Answer::Unknown => self.never_returned(part, true),
+                Answer::Refused(_)
+                | Answer::MembershipError(_)
+                | Answer::Stale
+                | Answer::NoLeader
+                | Answer::Leads(_)
+                | Answer::Done(_) => {
+                    self.never_returned(part, false);
+                }
+            }
+        }
+        self.served += u64::from(matches!(answer, Answer::Replies(_)));
+        let keys = waiting.parts.iter().map(|part| part.key);
+        for key in keys.collect::<std::collections::BTreeSet<_>>() {
+            let is_done = self.keys[key].calls.len() >= MAX_OPERATIONS && self.keys[key].open == 0;
+            if is_done && !self.current.contains(&key) {
+                self.judge(key)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn returned(&mut self, part: &Part, value: i64) -> Stepped {
+        let key = &mut self.keys[part.key];
+        key.open -= 1;
+        let call = &mut key.calls[part.call];
+        let told = match call.operation {
+            Operation::Set(_) => Told::Done,
+            // A missing value is read as 0, which no client writes.
+            Operation::Get => Told::Value((value != 0).then_some(value)),
+            Operation::Increment | Operation::Delete => Told::Number(value),
+        };
+        call.returned = Some((self.moments, told));
+        match call.operation {
+            Operation::Set(_) | Operation::Delete => return Ok(()),
+            Operation::Increment => self.exactly_once.incremented(&key.name, value)?,
+            Operation::Get => {}
+        }
+        if key.name.starts_with('c') {
+            self.monotonic_reads.end(&key.name, part.at_least, value)?;
+        }
+        Ok(())
+    }
+
+    /// Records the end of an operation without a result. `may_have_happened` is false if the operation certainly had no effect.
+    fn never_returned(&mut self, part: &Part, may_have_happened: bool) {
+        let key = &mut self.keys[part.key];
+        key.open -= 1;
+        let call = &mut key.calls[part.call];
+        if !may_have_happened || call.operation == Operation::Get {
+            // Replace the operation by a read without an answer, because such a read has no influence on the check of the history.
+            call.operation = Operation::Get;
+        } else if call.operation == Operation::Increment {
+            self.exactly_once.unknown(&key.name);
+        }
+    }
+
+    /// Checks that the complete history of a key is linearizable.
+    fn judge(&mut self, key: usize) -> Stepped {
+        let key = &mut self.keys[key];
+        let calls = std::mem::take(&mut key.calls);
+        match search(&calls, MAX_STATES) {
+            Verdict::Linearizable => self.judged.0 += 1,
+            Verdict::Inconclusive => self.judged.1 += 1,
+            Verdict::Impossible => {
+                return broken(
+                    "linearizability",
+                    format!("the history of {} is not linearizable: {calls:?}", key.name),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks the histories of all keys that are not checked yet.
+    pub(crate) fn judge_all(&mut self) -> Stepped {
+        (0..self.keys.len()).try_for_each(|key| self.judge(key))
+    }
+
+    /// Returns the names of all counters that the clients have used.
+    pub(crate) fn counters(&self) -> impl Iterator<Item = &str> {
+        let names = self.keys.iter().map(|key| key.name.as_str());
+        names.filter(|name| name.starts_with('c'))
+    }
+
+    /// Checks the final value of a counter against the number of its increments.
+    pub(crate) fn counter_ended(&self, counter: &str, reply: Option<&Reply>) -> Stepped {
+        self.exactly_once.ended(counter, value(reply)?)
+    }
+}
+
+fn count_served(node: NodeId, waiting: &Waiting, cluster: &mut Cluster) {
+    let leads = cluster.leader() == Some(node);
+    match (waiting.reads, leads) {
+        (true, true) => cluster.counters.add(Sometimes::ReadOnLeader),
+        (true, false) => cluster.counters.add(Sometimes::ReadOnFollower),
+        (false, false) => cluster.counters.add(Sometimes::WriteOnFollower),
+        (false, true) => {}
+    }
+}
+
+/// Returns the number in a reply. Returns 0 if the reply is OK or the value is missing.
+fn value(reply: Option<&Reply>) -> Stepped<i64> {
+    let value = match reply {
+        Some(Reply::Integer(value)) => Some(*value),
+        Some(Reply::Null | Reply::Simple(_)) => Some(0),
+        Some(Reply::Bulk(text)) => std::str::from_utf8(text)
+            .ok()
+            .and_then(|text| text.parse().ok()),
+        _ => None,
+    };
+    value.ok_or_else(|| Violation {
+        invariant: "replies",
+        what: format!("a client received the unexpected reply {reply:?}"),
+    })
+}

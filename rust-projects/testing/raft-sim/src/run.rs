@@ -1,0 +1,397 @@
+//! One run of the simulation: a cluster with clients and random faults. At the end, the faults stop, and the cluster must work again.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::time::Duration;
+
+use raft::NodeId;
+use replica::{Answer, Request, Settings};
+use simulation::{Line, Network, Random, TRUE_RATE};
+
+use crate::clients::Clients;
+use crate::cluster::{Cluster, Notification, Setup, Stepped, request};
+use crate::counters::Counters;
+use crate::deciders::TransactionClients;
+use crate::disk::MemoryDisk;
+use crate::expiring::ExpiryClient;
+use crate::faults::{Fault, Faults};
+use crate::file_disk::FileDisk;
+use crate::invariants::{Violation, broken};
+use crate::node::DiskSpeed;
+
+/// Maximum time after the last fault until the cluster works again.
+const RECOVERY: Duration = Duration::from_secs(20);
+
+/// Virtual time after which the faults stop, even if there were only few events.
+const LONGEST: Duration = Duration::from_secs(3600);
+
+/// The options of a run.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Options {
+    /// The seed, which determines the whole run.
+    pub seed: u64,
+    /// Number of events after which the faults stop. The run then continues until the cluster works again.
+    pub events: u64,
+    /// Kinds of faults that do not occur in the run.
+    pub without: BTreeSet<Fault>,
+    /// True if the descriptions of all events are recorded, not only their hash.
+    pub record: bool,
+}
+
+impl Options {
+    /// Returns the options for a run with this seed and all kinds of faults.
+    #[must_use]
+    pub fn new(seed: u64, events: u64) -> Self {
+        Self {
+            seed,
+            events,
+            without: BTreeSet::new(),
+            record: false,
+        }
+    }
+}
+
+/// Prints the command that repeats the run with these options.
+impl fmt::Display for Options {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { seed, events, .. } = self;
+        write!(
+            f,
+            "cargo run --release -p raft-sim -- --start {seed} --seeds 1 --events {events}"
+        )?;
+        for (position, fault) in self.without.iter().enumerate() {
+            let before = if position == 0 { " --without " } else { "," };
+            write!(f, "{before}{fault}")?;
+        }
+        Ok(())
+    }
+}
+
+/// The result of a run.
+#[derive(Clone, Debug)]
+pub struct Outcome {
+    /// Number of events that the servers have processed.
+    pub events: u64,
+    /// Hash of all events, which is equal for equal runs.
+    pub hash: u64,
+    /// Number of times that each important event has happened.
+    pub counters: Counters,
+    /// Number of requests that were executed.
+    pub served: u64,
+    /// Number of keys whose history is linearizable.
+    pub linearizable: u64,
+    /// Number of keys for which the check of the history took too long.
+    pub inconclusive: u64,
+    /// The violated invariant, if there is one.
+    pub violation: Option<Violation>,
+    /// The descriptions of all events, if they were recorded.
+    pub lines: Vec<Line>,
+}
+
+/// Runs the simulation with these options. A panic in the tested code counts as a violation.
+#[must_use]
+pub fn run(options: &Options) -> Outcome {
+    let mut run = Run::new(options);
+    let ended = catch_unwind(AssertUnwindSafe(|| run.play_to_the_end()));
+    let violation = match ended {
+        Ok(ended) => ended.err(),
+        Err(panic) => Some(Violation {
+            invariant: "no panic",
+            what: message(&*panic),
+        }),
+    };
+    Outcome {
+        events: run.cluster.steps(),
+        hash: run.cluster.trace.hash(),
+        counters: run.cluster.counters,
+        served: run.clients.served,
+        linearizable: run.clients.judged.0,
+        inconclusive: run.clients.judged.1,
+        violation,
+        lines: run.cluster.trace.into_lines(),
+    }
+}
+
+fn message(panic: &(dyn std::any::Any + Send)) -> String {
+    let text = panic.downcast_ref::<&str>().map(ToString::to_string);
+    let text = text.or_else(|| panic.downcast_ref::<String>().cloned());
+    text.unwrap_or_else(|| "panic without a message".to_owned())
+}
+
+struct Run {
+    cluster: Cluster,
+    clients: Clients,
+    deciders: TransactionClients,
+    expiring: ExpiryClient,
+    faults: Faults,
+    events: u64,
+}
+
+impl Run {
+    fn new(options: &Options) -> Self {
+        let mut random = Random::new(options.seed);
+        let servers = random.pick(&[1, 3, 3, 3, 4, 5, 5, 5, 6, 7]).unwrap_or(3);
+        let founders = random.between(1, servers);
+        let setup = Setup {
+            servers,
+            founders: (1..=founders.max(servers.min(3))).collect(),
+            settings: settings(&mut random),
+            seed: random.number(),
+            record: options.record,
+        };
+        // Half of the runs use the log of a real node, which is slower than the disk in memory.
+        let (on_files, mut entropy) = (random.chance(500), random.fork());
+        let cluster = Cluster::with_disks(&setup, |_, founders| {
+            if on_files {
+                Box::new(FileDisk::new(founders, entropy.number()))
+            } else {
+                Box::new(MemoryDisk::new(founders))
+            }
+        });
+        Self {
+            cluster,
+            clients: Clients::new(random.fork()),
+            faults: Faults::new(random.fork(), &options.without),
+            deciders: TransactionClients::new(random.fork()),
+            expiring: ExpiryClient::new(random.fork()),
+            events: options.events,
+        }
+    }
+
+    fn play_to_the_end(&mut self) -> Stepped {
+        self.cluster.start_all()?;
+        // The time limit is needed if the faults leave the cluster without events.
+        while self.cluster.steps() < self.events && self.cluster.now() < LONGEST {
+            self.advance()?;
+        }
+        self.mend()?;
+        self.settle()?;
+        self.clients.judge_all()?;
+        self.check_members()?;
+        self.check_counters()
+    }
+
+    /// Processes the next event: of a server, a client or a fault.
+    fn advance(&mut self) -> Stepped {
+        let clients = self.clients.next_time();
+        let deciders = self.deciders.next_time();
+        let faults = self.faults.next_time();
+        let drivers = [clients, deciders, faults, self.expiring.next_time()]
+            .into_iter()
+            .flatten()
+            .min();
+        match (drivers, self.cluster.next_time()) {
+            (Some(driver), next) if next.is_none_or(|next| driver < next) => {
+                self.cluster.pass_to(driver);
+                self.faults.strike(&mut self.cluster)?;
+                self.clients.ask(&mut self.cluster)?;
+                self.deciders.ask(&mut self.cluster)?;
+                self.expiring.ask(&mut self.cluster)?;
+            }
+            (_, Some(_)) => {
+                self.cluster.step()?;
+            }
+            (_, None) => {
+                return broken(
+                    "liveness",
+                    "no further event is planned, but the run is not complete",
+                );
+            }
+        }
+        self.notice()
+    }
+
+    fn notice(&mut self) -> Stepped {
+        self.expiring.watch(&self.cluster);
+        for occurrence in self.cluster.take_occurrences() {
+            self.expiring.notice(&occurrence, &mut self.cluster)?;
+            if !self.deciders.notice(&occurrence, &mut self.cluster)? {
+                self.clients.notice(&occurrence, &mut self.cluster)?;
+            }
+            match &occurrence {
+                Notification::Stopped(node) => self.faults.stopped(*node, &self.cluster),
+                Notification::Answered {
+                    node,
+                    client,
+                    answer: Answer::Done(id),
+                } => self.cluster.check_done(*node, *client, *id)?,
+                Notification::Answered { .. } => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Ends all faults, and starts all servers that are not running.
+    fn mend(&mut self) -> Stepped {
+        self.cluster.network = Network::default();
+        for id in self.cluster.ids() {
+            self.cluster.set_disk_full(id, false);
+            self.cluster.set_disk_speed(id, DiskSpeed::default());
+            self.cluster.set_clock_rate(id, TRUE_RATE);
+            self.cluster.pause(id, Duration::ZERO);
+            self.cluster.cancel_crash(id);
+        }
+        self.clients.retire();
+        self.deciders.retire();
+        self.cluster.start_all()
+    }
+
+    /// Waits until all requests are answered and no membership change is in progress.
+    fn settle(&mut self) -> Stepped {
+        let limit = self.cluster.now() + RECOVERY;
+        loop {
+            let is_idle = self.clients.is_idle() && self.deciders.is_idle();
+            if is_idle && self.is_settled() {
+                return Ok(());
+            }
+            if self.cluster.now() >= limit {
+                return broken(
+                    "liveness",
+                    format!(
+                        "the cluster does not work again {RECOVERY:?} after the last fault: leader {:?}, clients wait for answers: {}",
+                        self.cluster.leader(),
+                        !is_idle
+                    ),
+                );
+            }
+            if !self.cluster.step()? {
+                return broken(
+                    "liveness",
+                    "no further event is planned, but the run is not complete",
+                );
+            }
+            self.notice()?;
+        }
+    }
+
+    fn is_settled(&self) -> bool {
+        let leader = self
+            .cluster
+            .leader()
+            .and_then(|id| self.cluster.replica(id));
+        leader.is_some_and(|leader| {
+            let (from, configuration) = leader.core().configuration();
+            !configuration.is_joint() && from <= leader.core().committed()
+        })
+    }
+
+    fn members(&self) -> Vec<NodeId> {
+        let leader = self.cluster.leader();
+        let configuration = leader.and_then(|id| self.cluster.node(id).configuration());
+        configuration.map_or_else(Vec::new, |configuration| configuration.members().collect())
+    }
+
+    /// Checks that each member executes a write and a read, and that all members reach the same state.
+    fn check_members(&mut self) -> Stepped {
+        let members = self.members();
+        for &id in &members {
+            let value = format!("by {id}");
+            let set = request(&["SET", "last", &value]);
+            self.expect(id, &Cluster::write, &set, &resp::Reply::OK)?;
+            let get = request(&["GET", "last"]);
+            self.expect(id, &Cluster::read, &get, &resp::Reply::Bulk(value.into()))?;
+        }
+        let is_equal = |cluster: &Cluster| {
+            let state = |&id: &NodeId| {
+                let machine = cluster.replica(id)?.machine();
+                Some((machine.applied(), machine.hash()))
+            };
+            let mut states = members.iter().map(state);
+            let first = states.next().flatten();
+            first.is_some() && states.all(|state| state == first)
+        };
+        if !self.cluster.run_until(RECOVERY, is_equal)? {
+            return broken(
+                "liveness",
+                format!("the states of members {members:?} do not become equal"),
+            );
+        }
+        let contents: Vec<_> = members
+            .iter()
+            .map(|&id| self.cluster.contents(id))
+            .collect();
+        let same = contents.windows(2).all(|pair| match pair {
+            [Ok(one), Ok(other)] => one == other,
+            _ => false,
+        });
+        if same {
+            Ok(())
+        } else {
+            broken(
+                "equal replicas",
+                "members with equal hashes have different data",
+            )
+        }
+    }
+
+    /// Sends a request to a member until the member returns the expected reply, with a limit on the attempts and the time. A member that catches up
+    /// by a snapshot cannot answer the requests in this snapshot, so several attempts may be needed.
+    fn expect(
+        &mut self,
+        id: NodeId,
+        ask: &dyn Fn(&mut Cluster, NodeId, Request) -> Stepped<u64>,
+        request: &Request,
+        reply: &resp::Reply,
+    ) -> Stepped {
+        let limit = self.cluster.now() + RECOVERY;
+        loop {
+            let client = ask(&mut self.cluster, id, request.clone())?;
+            let answer = self.cluster.wait(client, RECOVERY)?;
+            match &answer {
+                Some(Answer::Replies(replies)) if replies.first() == Some(reply) => return Ok(()),
+                Some(Answer::Unknown | Answer::Refused(_) | Answer::NoLeader)
+                    if self.cluster.now() < limit =>
+                {
+                    self.cluster.run_for(Duration::from_millis(100))?;
+                }
+                _ => {
+                    return broken(
+                        "liveness",
+                        format!("a request to member {id} got the answer {answer:?}"),
+                    );
+                }
+            }
+        }
+    }
+
+    fn check_counters(&mut self) -> Stepped {
+        let names: Vec<_> = self.clients.counters().map(str::to_owned).collect();
+        let Some(&member) = self.members().first() else {
+            return broken("liveness", "there is no leader after the last fault");
+        };
+        if let Some(replica) = self.cluster.replica(member) {
+            self.deciders.ended(replica.machine().engine().latest())?;
+        }
+        let gets = names.iter().map(|name| request(&["GET", name]).concat());
+        let client = self.cluster.read(member, gets.collect())?;
+        let Some(Answer::Replies(replies)) = self.cluster.wait(client, RECOVERY)? else {
+            return broken("liveness", "counters could not be read");
+        };
+        names.iter().enumerate().try_for_each(|(position, name)| {
+            self.clients.counter_ended(name, replies.get(position))
+        })
+    }
+}
+
+/// Returns settings with low thresholds, so that a short run often compacts the log and sends snapshots.
+fn settings(random: &mut Random) -> Settings {
+    let mut settings = Settings::new(0);
+    settings.retry = random.micros(80_000, 500_000);
+    settings.give_up = random.micros(500_000, 4_000_000);
+    settings.flush_bytes = usize::try_from(random.between(100, 3000)).unwrap_or(100);
+    settings.compact_bytes = usize::try_from(random.between(100, 4000)).unwrap_or(100);
+    let keep = if random.chance(500) { 0 } else { 1500 };
+    settings.keep_bytes = usize::try_from(random.below(keep)).unwrap_or(0);
+    settings.pin_bytes = 2 * settings.compact_bytes;
+    settings.check_entries = random.between(3, 40);
+    let flow = &mut settings.raft.flow;
+    flow.max_message_bytes = usize::try_from(random.between(1, 2000)).unwrap_or(1);
+    flow.max_inflight_bytes = usize::try_from(random.between(1, 8000)).unwrap_or(1);
+    flow.max_inflight_messages = usize::try_from(random.between(1, 16)).unwrap_or(1);
+    if random.chance(200) {
+        settings.raft.max_uncommitted_bytes =
+            usize::try_from(random.between(100, 2000)).unwrap_or(100);
+    }
+    settings
+}

@@ -1,0 +1,312 @@
+//! Tests of a witness program that circom wrote, whose results are compared with snarkjs, and tests of hostile programs.
+
+use std::fs;
+
+use ark_ff::Field;
+
+use super::*;
+use proof::files::{r1cs, wtns};
+
+pub(crate) fn golden(file: &str) -> Vec<u8> {
+    let path = format!("../../../proof/tests/golden/ranges/{file}");
+    fs::read(&path).unwrap_or_else(|error| panic!("{path}: {error}"))
+}
+
+fn witness(json: &str) -> Result<Vec<Fr>, CircomError> {
+    let calculator = Calculator::new(&golden("circuit.wasm"), Limits::default())?;
+    let inputs = read_inputs(json.as_bytes()).expect("the input is well formed");
+    calculator.witness(&inputs).map(|wires| wires.to_vec())
+}
+
+fn satisfies(wires: &[Fr]) -> bool {
+    let (system, _) = r1cs::read(&golden("circuit.r1cs")).expect("a golden file");
+    system.first_unsatisfied(wires).is_none()
+}
+
+#[test]
+fn witness_matches_snarkjs() {
+    let input = String::from_utf8(golden("input.json")).expect("text");
+    let expected = wtns::read(&golden("witness.wtns")).expect("a golden file");
+    assert_eq!(witness(&input).expect("the input is good"), expected);
+}
+
+#[test]
+fn one_witness_program_computes_many_witnesses() {
+    let calculator = Calculator::new(&golden("circuit.wasm"), Limits::default()).expect("sound");
+    for price in [0_u8, 1, 255] {
+        let inputs = [("tag", 1), ("price", price), ("amount", 2)];
+        let inputs = inputs.map(|(name, value)| (name.to_owned(), vec![Fr::from(value)]));
+        let wires = calculator
+            .witness(&inputs.into_iter().collect())
+            .expect("in range");
+        assert!(satisfies(&wires));
+        assert_eq!(wires[1], Fr::from(2) * Fr::from(price), "total");
+    }
+}
+
+#[test]
+fn inputs_can_be_json_numbers_and_can_be_negative() {
+    let wires = witness(r#"{"tag":"-7","price":200,"amount":"1"}"#).expect("in range");
+    assert!(satisfies(&wires));
+    assert_eq!(wires[2], -Fr::from(7));
+    assert_eq!(
+        witness(r#"{"tag":-7,"price":200,"amount":[[1]]}"#).expect("in range"),
+        wires
+    );
+    let largest = format!(r#"{{"tag":"{}","price":0,"amount":0}}"#, -Fr::ONE);
+    assert_eq!(witness(&largest).expect("in range")[2], -Fr::ONE);
+}
+
+#[test]
+fn failed_circuit_assertion_is_reported_with_its_source_line() {
+    let error = witness(r#"{"tag":7,"price":256,"amount":1}"#).expect_err("256 has nine bits");
+    let CircomError::Refused { exception, message } = &error else {
+        panic!("{error}");
+    };
+    assert_eq!(*exception, Exception::AssertionFailed);
+    assert!(
+        message.contains("Bits") && message.contains("line: 13"),
+        "{message}"
+    );
+    assert!(!error.to_string().contains("256"));
+}
+
+#[test]
+fn missing_unknown_and_excess_circuit_inputs_are_reported() {
+    for (inputs, expected) in [
+        (r#""price":200"#, "takes 3 values in all, the input has 2"),
+        (
+            r#""price":200,"amount":1,"fee":1"#,
+            "fee: the circuit has no input signal of this name",
+        ),
+        (
+            r#""price":[200,1],"amount":1"#,
+            "price: the circuit takes 1 values, the input has 2",
+        ),
+        (
+            r#""price":[],"amount":1"#,
+            "price: the circuit takes 1 values, the input has 0",
+        ),
+        (
+            r#""total":1,"price":1,"amount":1"#,
+            "total: the circuit has no input signal of this name",
+        ),
+    ] {
+        let json = format!(r#"{{"tag":7,{inputs}}}"#);
+        let error = witness(&json).expect_err(expected).to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn non_numeric_inputs_are_refused_without_showing_their_value() {
+    let says = |json: &str, field: &str, expected: &str| {
+        let error = read_inputs(json.as_bytes()).expect_err(json);
+        assert_eq!(error.field, field, "{error}");
+        assert!(error.problem.contains(expected), "{error}");
+        assert!(!error.to_string().contains("8765"), "{error}");
+    };
+    says(r#"{"a":"8765x"}"#, "a", "not a number");
+    says(r#"{"a":[1,["8765x"]]}"#, "a[1][0]", "not a number");
+    says(r#"{"a":"00x8765"}"#, "a", "not a number");
+    says(r#"{"a":"--8765"}"#, "a", "not a number");
+    says(r#"{"a":8765.5}"#, "a", "expected an integer");
+    says(r#"{"a":{"b":"8765x"}}"#, "a.b", "not a number");
+    says(r#"{"a":null}"#, "a", "expected an integer");
+    says(
+        r#"{"a":87650000000000000000000}"#,
+        "a",
+        "expected an integer",
+    );
+    says(r#"{"a":1,"a":8765}"#, ".", "the signal a occurs twice");
+    says(r#"{"p":{"x":1},"p.x":8765}"#, ".", "p.x occurs twice");
+    says(
+        &format!(r#"{{"{}":8765}}"#, "a".repeat(1025)),
+        ".",
+        "longer than",
+    );
+    says("[8765]", ".", "expected an object of signals");
+    let r = BigInt::<4>::to_string(&Fr::MODULUS);
+    says(&format!(r#"{{"a":"{r}"}}"#), "a", "not below");
+}
+
+#[test]
+fn numbers_are_read_in_the_notations_of_snarkjs() {
+    let inputs =
+        read_inputs(br#"{"a":["0x1F","-0x2","007","00",true,false]}"#).expect("well formed");
+    let expected = [("a".to_owned(), [31, -2, 7, 0, 1, 0].map(Fr::from).to_vec())];
+    assert_eq!(inputs, expected.into_iter().collect());
+}
+
+#[test]
+fn fields_of_buses_get_the_names_that_circom_expects() {
+    let document = br#"{"p":{"x":1,"q":{"v":[2,3]}},"l":[[{"x":4},{"x":5}]]}"#;
+    let inputs = read_inputs(document).expect("well formed");
+    assert_eq!(
+        format!("{inputs:?}"),
+        r#"{"l[0][0].x": 1, "l[0][1].x": 1, "p.q.v": 2, "p.x": 1}"#
+    );
+}
+
+#[test]
+fn nested_input_lists_are_flattened_in_order() {
+    let inputs = read_inputs(br#"{"b":[[1,"2"],[3,[4]]],"a":[]}"#).expect("well formed");
+    let expected = [
+        ("a".to_owned(), vec![]),
+        ("b".to_owned(), [1, 2, 3, 4].map(Fr::from).to_vec()),
+    ];
+    assert_eq!(inputs, expected.into_iter().collect());
+    assert_eq!(format!("{inputs:?}"), r#"{"a": 0, "b": 4}"#);
+}
+
+#[test]
+fn file_that_is_not_wasm_is_refused() {
+    let wasm = golden("circuit.wasm");
+    for bytes in [&b"{}"[..], &[], &wasm[..8000], &golden("circuit.r1cs")] {
+        let error = Calculator::new(bytes, Limits::default()).expect_err("no program");
+        assert!(matches!(error, CircomError::Program(_)), "{error}");
+    }
+}
+
+/// Returns a WebAssembly module with these sections, each with its number.
+fn wasm(sections: &[(u8, Vec<u8>)]) -> Vec<u8> {
+    let mut wasm = b"\0asm\x01\0\0\0".to_vec();
+    for (number, content) in sections {
+        let length = u8::try_from(content.len()).expect("short");
+        wasm.extend([*number, length]);
+        wasm.extend(content);
+    }
+    wasm
+}
+
+/// Returns a program with a memory of `pages` pages and one function, `getVersion`, with the code `body`. If `import` is true, the program
+/// needs a function that circom's programs do not need.
+fn program(body: &[u8], import: bool, pages: u32) -> Vec<u8> {
+    let mut memory = vec![0x01, 0x00];
+    for shift in [0, 7, 14] {
+        let more = if shift < 14 { 0x80 } else { 0 };
+        memory.push(u8::try_from(pages >> shift & 0x7f).expect("seven bits") | more);
+    }
+    let length = u8::try_from(body.len() + 1).expect("short");
+    let mut sections = vec![
+        (1, vec![1, 0x60, 0, 1, 0x7f]),
+        (3, vec![1, 0]),
+        (5, memory),
+        (
+            7,
+            [b"\x01\x0agetVersion\0", &[u8::from(import)][..]].concat(),
+        ),
+        (10, [&[1, length, 0], body].concat()),
+    ];
+    if import {
+        sections.insert(1, (2, b"\x01\x03env\x04exec\0\0".to_vec()));
+    }
+    wasm(&sections)
+}
+
+const TWO: &[u8] = &[0x41, 2, 0x0b];
+const FOREVER: &[u8] = &[0x03, 0x40, 0x0c, 0, 0x0b, 0x00, 0x0b];
+
+fn run(wasm: &[u8]) -> CircomError {
+    let limits = Limits {
+        memory_bytes: 1 << 20,
+        steps: 1_000_000,
+    };
+    let calculator = Calculator::new(wasm, limits).expect("it is a program");
+    calculator
+        .witness(&read_inputs(b"{}").expect("empty"))
+        .expect_err("it is not circom's")
+}
+
+#[test]
+fn endless_witness_program_is_stopped() {
+    let error = run(&program(FOREVER, false, 1));
+    assert!(matches!(error, CircomError::TooLong(1_000_000)), "{error}");
+}
+
+#[test]
+fn witness_program_that_needs_too_much_memory_is_refused() {
+    let error = run(&program(TWO, false, 17));
+    assert!(matches!(error, CircomError::TooLarge(_)), "{error}");
+    // With less memory the program starts, but is refused because it lacks circom's functions.
+    let error = run(&program(TWO, false, 16));
+    assert!(matches!(error, CircomError::Program(_)), "{error}");
+}
+
+#[test]
+fn witness_program_of_another_circom_version_is_refused() {
+    let error = run(&program(&[0x41, 1, 0x0b], false, 1));
+    assert!(matches!(error, CircomError::Version(1)), "{error}");
+}
+
+#[test]
+fn witness_program_with_unknown_imports_is_refused() {
+    let error = run(&program(TWO, true, 1));
+    assert!(matches!(error, CircomError::Program(_)), "{error}");
+    assert!(error.to_string().contains("exec"), "{error}");
+}
+
+#[test]
+fn crash_of_the_witness_program_is_an_error() {
+    let error = run(&program(&[0x00, 0x0b], false, 1));
+    assert!(matches!(error, CircomError::Failed(_)), "{error}");
+}
+
+/// Returns a program whose `getVersion` prints ten messages and then fails with an assertion. Each message repeats `character` without end.
+fn chatty(character: u8) -> Vec<u8> {
+    // A loop prints ten messages. Then the function throws the exception. Without the exception it would return the version 2.
+    let body = [
+        &[1, 1, 0x7f, 0x03, 0x40, 0x10, 1, 0x20, 0, 0x41, 1, 0x6a][..],
+        &[0x22, 0, 0x41, 10, 0x49, 0x0d, 0, 0x0b],
+        &[0x41, 4, 0x10, 0, 0x41, 2, 0x0b],
+    ]
+    .concat();
+    let body_length = u8::try_from(body.len()).expect("short");
+    // The constant is encoded in two bytes, because bit 6 of a single byte is the sign.
+    let next_character = [5, 0, 0x41, character | 0x80, 0, 0x0b];
+    let types = b"\x03\x60\0\x01\x7f\x60\0\0\x60\x01\x7f\0";
+    let imports =
+        b"\x02\x07runtime\x10exceptionHandler\0\x02\x07runtime\x11printErrorMessage\0\x01";
+    let exports = b"\x02\x0agetVersion\0\x02\x0egetMessageChar\0\x03";
+    wasm(&[
+        (1, types.to_vec()),
+        (2, imports.to_vec()),
+        (3, vec![2, 0, 0]),
+        (7, exports.to_vec()),
+        (10, [&[2, body_length], &body[..], &next_character].concat()),
+    ])
+}
+
+fn message_of(wasm: &[u8]) -> String {
+    match run(wasm) {
+        CircomError::Refused { message, .. } => message,
+        error => panic!("{error}"),
+    }
+}
+
+#[test]
+fn messages_of_a_witness_program_are_cut_to_1000_characters() {
+    let message = message_of(&chatty(b'a'));
+    assert_eq!(message.len(), 1000, "{message}");
+}
+
+#[test]
+fn control_characters_are_removed_from_witness_program_messages() {
+    for character in [0x1b, b'\r', 0x7f] {
+        assert_eq!(message_of(&chatty(character)), "");
+    }
+    assert!(message_of(&chatty(b'~')).starts_with("~~"));
+}
+
+#[test]
+fn templates_are_named_by_their_numbers() {
+    let names = template_names(&golden("circuit.wasm"));
+    let expected = [(0, "Bits".to_owned()), (1, "Ranges".to_owned())];
+    assert_eq!(names, expected.into());
+}
+
+#[test]
+fn main_signals_are_named_without_their_last_indexes() {
+    let sym = b"1,1,2,main.out\n2,2,2,main.a[0][0]\n3,-1,2,main.a[0][1]\n4,3,2,main.p[1].x\n5,4,0,main.h.in\n";
+    assert_eq!(names::main_signals(sym), ["out", "a", "p[1].x"]);
+}

@@ -1,0 +1,447 @@
+//! Tests that every statement must pass. They panic like assertions.
+//!
+//! # What it is
+//!
+//! | test | meaning of a failure |
+//! |---|---|
+//! | [`example_inputs_are_accepted`] | an honest prover is refused, or an input changes when it is written as JSON and read again |
+//! | [`constraints_do_not_depend_on_values`] | the circuit depends on values, so that keys would not fit |
+//! | [`circuit_still_fits_existing_keys`] | the constraints changed: keys of earlier ceremonies no longer fit |
+//! | [`json_has_the_public_inputs_in_declared_order`] | JSON, contract and proof could disagree about the order |
+//! | [`changed_public_inputs_are_refused`] | a proof is valid for another public input (bugs Z5, Z11 and Z14 in `docs/security.md`) |
+//! | [`changed_private_inputs_are_refused`] | the prover can change a private input |
+//! | [`inputs_determine_every_wire`] | the prover can choose a wire (bugs Z7, Z8 and Z9), or a public input is not the one that the private inputs determine |
+//! | [`no_constraint_is_redundant`] | a constraint has no effect |
+//! | [`proof_verifies_only_with_its_own_public_inputs`] | a real proof is valid for another public input |
+//!
+//! # How it works
+//!
+//! Attackers are simulated in two ways. An attacker with a copied proof changes a public input in the witness, and nothing else. A
+//! malicious prover changes a private input in the JSON document, and computes the whole witness again.
+//!
+//! [`contract`] tests the proofs of a statement with its contract. [`describe_store`] shows in a test whether the format of an
+//! application's directory changed. [`LimitedEngine`] simulates failed writes.
+
+pub mod contract;
+mod engine;
+mod stored;
+
+/// Defines the tests that every statement must pass, each as a function. Call it once in a module.
+///
+/// ```text
+/// testkit::statement_tests! {
+///     Withdraw,
+///     constraints: 3_476,                       // number and digest: existing keys depend on them
+///     digest: "4bcbeb...",
+///     computed: ["root", "nullifier_hash"]      // public inputs that the private ones determine
+/// }
+/// ```
+///
+/// A statement with points of Baby Jubjub has `uses_curve` in place of `computed`: see [`only_curve_divisions_are_undecided`]. Its
+/// tests with a contract create the real proofs, because its key takes seconds.
+#[macro_export]
+macro_rules! statement_tests {
+    ($statement:ty, constraints: $count:expr, digest: $digest:expr, computed: $computed:expr $(,)?) => {
+        $crate::statement_tests!(@common $statement, $count, $digest);
+
+        #[test]
+        fn inputs_determine_every_wire() {
+            $crate::inputs_determine_every_wire::<$statement>(&$computed);
+        }
+
+        #[test]
+        fn proof_verifies_only_with_its_own_public_inputs() {
+            $crate::proof_verifies_only_with_its_own_public_inputs::<$statement>(&$crate::Groth16);
+        }
+    };
+    ($statement:ty, constraints: $count:expr, digest: $digest:expr, uses_curve $(,)?) => {
+        $crate::statement_tests!(@common $statement, $count, $digest);
+
+        #[test]
+        fn only_curve_divisions_are_undecided() {
+            $crate::only_curve_divisions_are_undecided::<$statement>();
+        }
+    };
+    (@common $statement:ty, $count:expr, $digest:expr) => {
+        #[test]
+        fn example_inputs_are_accepted() {
+            $crate::example_inputs_are_accepted::<$statement>();
+        }
+
+        #[test]
+        fn constraints_do_not_depend_on_values() {
+            $crate::constraints_do_not_depend_on_values::<$statement>();
+        }
+
+        #[test]
+        fn circuit_still_fits_existing_keys() {
+            $crate::circuit_still_fits_existing_keys::<$statement>($count, $digest);
+        }
+
+        #[test]
+        fn json_has_the_public_inputs_in_declared_order() {
+            $crate::json_has_the_public_inputs_in_declared_order::<$statement>();
+        }
+
+        #[test]
+        fn every_changed_public_input_is_refused() {
+            $crate::changed_public_inputs_are_refused::<$statement>();
+        }
+    };
+}
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use ark_bn254::Fr;
+use ark_ff::AdditiveGroup;
+use circuit_audit::{AuditOptions, LocalSearch, MissingRule, audit, redundant};
+use proof::circuit::{R1csCircuit, constraints, witness};
+use proof::prove::Prover;
+use proof::r1cs::R1cs;
+use proof::statement::{PublicInput, Range, Statement};
+pub use proof::system::Groth16;
+use proof::system::ProofSystem;
+use proof::verify::Proof;
+use rand_chacha::ChaCha20Rng;
+use rand_chacha::rand_core::SeedableRng;
+use serde_json::Value;
+
+pub use engine::LimitedEngine;
+pub use stored::describe_store;
+
+/// The public and the private inputs of a statement.
+pub type Input<S> = (<S as Statement>::Public, <S as Statement>::Private);
+
+/// Returns the example that the statement creates from the random seed `seed`.
+#[must_use]
+pub fn sample<S: Statement>(seed: u64) -> Input<S> {
+    S::example(&mut ChaCha20Rng::seed_from_u64(seed))
+}
+
+/// Returns whether an input satisfies the constraints.
+///
+/// # Panics
+///
+/// If synthesis fails, or if the statement's check disagrees with the constraints.
+#[must_use]
+pub fn is_accepted<S: R1csCircuit>(input: &Input<S>) -> bool {
+    let (constraints, wires) = synthesised::<S>(input);
+    let accepted = constraints.first_unsatisfied(&wires).is_none();
+    assert_eq!(S::check(&input.0, &input.1).is_ok(), accepted);
+    accepted
+}
+
+/// Returns the constraints of the statement, and the witness of an input.
+fn synthesised<S: R1csCircuit>((public, private): &Input<S>) -> (Arc<R1cs>, Vec<Fr>) {
+    let constraints = shared_constraints::<S>();
+    let wires = witness::<S>(public, private).expect("the witness is synthesised");
+    assert_eq!(
+        wires.len(),
+        constraints.wires as usize,
+        "wrong number of wires in the witness of {}",
+        S::NAME
+    );
+    (constraints, wires)
+}
+
+/// Returns the constraints of the first example. Like a key, they serve for all inputs, so a test program builds them only once.
+fn shared_constraints<S: R1csCircuit>() -> Arc<R1cs> {
+    static ALL: Mutex<BTreeMap<&str, Arc<R1cs>>> = Mutex::new(BTreeMap::new());
+    let mut all = ALL.lock().unwrap_or_else(PoisonError::into_inner);
+    let entry = all.entry(std::any::type_name::<S>());
+    Arc::clone(entry.or_insert_with(|| Arc::new(constraints_of_sample::<S>(0))))
+}
+
+fn constraints_of_sample<S: R1csCircuit>(seed: u64) -> R1cs {
+    let (public, private) = sample::<S>(seed);
+    constraints::<S>(&public, &private).expect("constraints are synthesised")
+}
+
+/// Checks that examples pass the statement's check and satisfy the constraints, also after a round trip through JSON.
+///
+/// # Panics
+///
+/// If an example is refused.
+pub fn example_inputs_are_accepted<S: R1csCircuit>() {
+    for seed in 0..4 {
+        let input = sample::<S>(seed);
+        assert!(is_accepted::<S>(&input), "seed {seed}");
+        let public = serde_json::from_value(json(&input.0)).expect("public inputs are read");
+        let private = serde_json::from_value(json(&input.1)).expect("private inputs are read");
+        assert_eq!(S::public_inputs(&public), S::public_inputs(&input.0));
+        assert_eq!(
+            synthesised::<S>(&(public, private)).1,
+            synthesised::<S>(&input).1
+        );
+    }
+}
+
+fn json(value: &impl serde::Serialize) -> Value {
+    serde_json::to_value(value).expect("inputs are JSON")
+}
+
+/// Checks that the constraints do not depend on the input.
+///
+/// # Panics
+///
+/// If the constraints of two inputs differ.
+pub fn constraints_do_not_depend_on_values<S: R1csCircuit>() {
+    let first = shared_constraints::<S>();
+    for seed in 1..4 {
+        assert!(
+            constraints_of_sample::<S>(seed) == *first,
+            "the constraints differ for seed {seed}"
+        );
+    }
+}
+
+/// Checks that the circuit has not changed, so that existing keys still fit.
+///
+/// # Panics
+///
+/// If the number of constraints is not `count`, or their digest is not `digest`.
+pub fn circuit_still_fits_existing_keys<S: R1csCircuit>(count: usize, digest: &str) {
+    let constraints = shared_constraints::<S>();
+    let found = (constraints.constraints(), constraints.digest().to_string());
+    assert_eq!(
+        found,
+        (count, digest.to_owned()),
+        "the circuit of {} changed: existing keys no longer fit",
+        S::NAME
+    );
+}
+
+/// Checks that the JSON document contains the statement's public inputs in the declared order, that a verifier contract exists for their number, and that each
+/// can be any field element.
+///
+/// # Panics
+///
+/// If one of these conditions does not hold.
+pub fn json_has_the_public_inputs_in_declared_order<S: Statement>() {
+    let (public, _) = sample::<S>(0);
+    let names: Vec<&str> = S::PUBLIC_INPUTS.iter().map(|input| input.name).collect();
+    assert!(
+        names.len() <= smart_contracts::verifier::MAX_INPUTS,
+        "too many public inputs"
+    );
+    let numbers = S::public_inputs(&public);
+    assert_eq!(numbers.len(), names.len());
+    let text = serde_json::to_string(&public).expect("public inputs are JSON");
+    let value = json(&public);
+    let mut from = 0;
+    for (PublicInput { name, range, .. }, number) in S::PUBLIC_INPUTS.iter().zip(&numbers) {
+        assert_eq!(value[name], Value::String(number.to_string()), "{name}");
+        let at = text
+            .find(&format!("\"{name}\":"))
+            .expect("the field is there");
+        assert!(at >= from, "{name} is not in the declared order");
+        from = at;
+        assert!(
+            matches!(range, Range::Field),
+            "{name} must be able to have any value below r"
+        );
+    }
+    assert_eq!(
+        value.as_object().map(serde_json::Map::len),
+        Some(names.len())
+    );
+}
+
+/// Checks that a witness is no longer valid after a change of any public input.
+///
+/// # Panics
+///
+/// If the changed witness is valid.
+pub fn changed_public_inputs_are_refused<S: R1csCircuit>() {
+    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
+    for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
+        for change in [Fr::from(1), -Fr::from(1), -wires[1 + index]] {
+            let mut changed = wires.clone();
+            changed[1 + index] += change;
+            if change != Fr::ZERO {
+                let unsatisfied = constraints.first_unsatisfied(&changed);
+                assert!(
+                    unsatisfied.is_some(),
+                    "a change of {} is accepted",
+                    input.name
+                );
+            }
+        }
+    }
+}
+
+/// Checks that a change of any private input violates a constraint, and that the error of the statement's check names a field. `free`
+/// contains the JSON pointers of fields that may change without an error. A pointer also covers all fields below it.
+///
+/// # Panics
+///
+/// If the constraints accept a change of a field that is not in `free`.
+pub fn changed_private_inputs_are_refused<S: R1csCircuit>(seed: u64, free: &[&str]) {
+    let (public, private) = sample::<S>(seed);
+    let document = json(&private);
+    let constraints = shared_constraints::<S>();
+    let mut fields = Vec::new();
+    leaves(&document, String::new(), &mut fields);
+    assert!(!fields.is_empty());
+    for pointer in fields {
+        if free.iter().any(|free| pointer.starts_with(free)) {
+            continue;
+        }
+        let mut changed = document.clone();
+        let value = changed.pointer_mut(&pointer).expect("the field is there");
+        *value = next(value);
+        let private: S::Private =
+            serde_json::from_value(changed).expect("the changed input is read");
+        let wires = witness::<S>(&public, &private).expect("the witness is synthesised");
+        let unsatisfied = constraints.first_unsatisfied(&wires);
+        assert!(unsatisfied.is_some(), "a change of {pointer} is accepted");
+        let error =
+            S::check(&public, &private).expect_err("the statement's check refuses the change");
+        assert!(
+            !error.field.is_empty(),
+            "{pointer}: the error names no field"
+        );
+    }
+}
+
+/// Appends to `found` the JSON pointers of all numbers in a document.
+fn leaves(value: &Value, pointer: String, found: &mut Vec<String>) {
+    match value {
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                leaves(item, format!("{pointer}/{index}"), found);
+            }
+        }
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                leaves(field, format!("{pointer}/{name}"), found);
+            }
+        }
+        _ => found.push(pointer),
+    }
+}
+
+/// Returns a different value: adds one to a field element, or flips the lowest bit of an integer.
+fn next(value: &Value) -> Value {
+    match value {
+        Value::String(text) => {
+            let number: Fr = text.parse().expect("strings in the inputs are numbers");
+            Value::String((number + Fr::from(1)).to_string())
+        }
+        Value::Number(number) => (number.as_u64().expect("not negative") ^ 1).into(),
+        Value::Bool(bit) => (!bit).into(),
+        other => panic!("{other} is not a number"),
+    }
+}
+
+/// Audits the circuit: all inputs together must determine every other wire. The private inputs alone must determine exactly the public
+/// inputs named in `computed`.
+///
+/// # Panics
+///
+/// If the prover can choose a wire. The message contains the audit's report.
+pub fn inputs_determine_every_wire<S: R1csCircuit>(computed: &[&str]) {
+    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
+    let report = audit(
+        &constraints,
+        &AuditOptions::of_statement::<S>(),
+        Some(&wires),
+    )
+    .expect("the sample satisfies the constraints");
+    assert!(report.is_clean() && report.notes.is_empty(), "{report}");
+    assert_eq!(report.local_search, LocalSearch::NoneFound);
+    let names: Vec<&str> = report
+        .computed
+        .iter()
+        .map(|wire| report.names[wire].as_str())
+        .collect();
+    assert_eq!(names, computed, "{report}");
+}
+
+/// Audits a circuit with points of Baby Jubjub. The audit cannot prove that the divisions of the curve's formulas are never 0 / 0, which
+/// `gadgets::babyjubjub::Multiples` explains instead. It must find no other gap, and no second witness.
+///
+/// # Panics
+///
+/// If the prover may be able to choose another wire. The message contains the audit's report.
+pub fn only_curve_divisions_are_undecided<S: R1csCircuit>() {
+    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
+    let report = audit(
+        &constraints,
+        &AuditOptions::of_statement::<S>(),
+        Some(&wires),
+    );
+    let report = report.expect("the sample satisfies the constraints");
+    let is_division = |rule| matches!(rule, MissingRule::Division | MissingRule::CurveSlope);
+    assert!(
+        report.findings.is_empty() && report.gaps.iter().all(|gap| is_division(gap.rule)),
+        "{report}"
+    );
+    assert_eq!(report.local_search, LocalSearch::NoneFound);
+}
+
+/// Checks that no constraint follows from the others. Do not use this check for circuits that split numbers into bits: there it also
+/// reports constraints that are needed.
+///
+/// # Panics
+///
+/// If a constraint follows from the others.
+pub fn no_constraint_is_redundant<S: R1csCircuit>() {
+    let (constraints, wires) = synthesised::<S>(&sample::<S>(0));
+    assert_eq!(redundant(&constraints, &wires), Ok(Some(Vec::new())));
+}
+
+/// Creates a prover with a new key of a statement. This takes seconds for a large statement.
+///
+/// # Panics
+///
+/// If the setup fails.
+#[must_use]
+pub fn prover<S: R1csCircuit>() -> Prover {
+    let mut random = ChaCha20Rng::seed_from_u64(9);
+    let constraints = shared_constraints::<S>();
+    let key = proof::setup::insecure_setup(&constraints, &mut random).expect("the setup works");
+    Prover::new(key).expect("the key is sound")
+}
+
+/// Creates a proof for an input.
+///
+/// # Panics
+///
+/// If the statement's check or the constraints refuse the input.
+#[must_use]
+pub fn prove<S: R1csCircuit>(prover: &Prover, public: &S::Public, private: &S::Private) -> Proof {
+    assert_eq!(S::check(public, private), Ok(()));
+    let mut random = ChaCha20Rng::seed_from_u64(10);
+    let wires = witness::<S>(public, private).expect("the witness is synthesised");
+    prover
+        .prove(&wires, &mut random)
+        .expect("an input that satisfies the statement can be proved")
+}
+
+/// Creates a proof for an example in any proof system, and checks that the proof verifies only with its own public inputs.
+///
+/// # Panics
+///
+/// If the proof is refused, or accepted with a changed input.
+pub fn proof_verifies_only_with_its_own_public_inputs<S: Statement>(system: &impl ProofSystem<S>) {
+    let mut random = ChaCha20Rng::seed_from_u64(9);
+    let (proving, verifying) = system.setup(&mut random).expect("the setup works");
+    let (public, private) = sample::<S>(0);
+    let proof = system.prove(&proving, &public, &private, &mut random);
+    let proof = proof.expect("an example can be proved");
+    let inputs = S::public_inputs(&public);
+    system
+        .verify(&verifying, &inputs, &proof)
+        .expect("the proof is valid");
+    for (index, input) in S::PUBLIC_INPUTS.iter().enumerate() {
+        let mut changed = inputs.clone();
+        changed[index] += Fr::from(1);
+        assert!(
+            system.verify(&verifying, &changed, &proof).is_err(),
+            "{}",
+            input.name
+        );
+    }
+}

@@ -1,0 +1,207 @@
+//! A small web server for the pages of the applications, their style, and the files of the prover for browsers.
+//!
+//! # What it guarantees
+//!
+//! A [`Site`] listens only on loopback, unless it has a TLS certificate. Its pages cannot load anything from another site, and cannot be
+//! shown in a frame. [`Origin::admits`] refuses requests that another site makes in the user's browser, also after DNS rebinding. The
+//! size of a request, its duration and the number of connections are limited.
+//!
+//! # Limits
+//!
+//! One client can occupy all connections. Put a public site behind a reverse proxy.
+
+mod server;
+
+pub use hyper::header;
+pub use hyper::{Method, StatusCode};
+pub use server::{ListenArgs, ServerError, Site};
+
+use hyper::body::Bytes;
+use hyper::header::{CONTENT_TYPE, HOST, HeaderName, ORIGIN};
+
+/// A request with its whole body.
+pub type Request = hyper::Request<Bytes>;
+/// A response with its whole body.
+pub type Response = hyper::Response<Bytes>;
+
+/// The style sheet of all pages.
+pub const STYLE: &str = include_str!("style.css");
+/// The prover as WebAssembly.
+pub const PROVER_WASM: &[u8] = include_bytes!("../../browser/package/prover.wasm");
+/// The JavaScript module that calls [`PROVER_WASM`].
+pub const INSTANCE_JS: &str = include_str!("../../browser/package/instance.js");
+
+/// The other modules of the package `keyproof-prover`.
+const MODULES: [(&str, &str); 3] = [
+    ("/index.js", include_str!("../../browser/package/index.js")),
+    (
+        "/worker.js",
+        include_str!("../../browser/package/worker.js"),
+    ),
+    (
+        "/circom.js",
+        include_str!("../../browser/package/circom.js"),
+    ),
+];
+
+/// Media type of a page.
+pub const HTML: &str = "text/html; charset=utf-8";
+/// Media type of a script.
+pub const JAVASCRIPT: &str = "text/javascript; charset=utf-8";
+/// Media type of a style sheet.
+pub const CSS: &str = "text/css; charset=utf-8";
+/// Media type of plain text.
+pub const TEXT: &str = "text/plain; charset=utf-8";
+/// Media type of other files.
+pub const BINARY: &str = "application/octet-stream";
+
+/// The address of a site as browsers write it: scheme, host, and the port unless it is the default. It has no slash at the end.
+#[derive(Debug, Clone, Copy)]
+pub struct Origin<'a>(pub &'a str);
+
+impl Origin<'_> {
+    /// Returns whether a request is addressed to this site, and does not come from a page of another site. Browsers name the page's
+    /// site in each request that may change something.
+    #[must_use]
+    pub fn admits(self, request: &Request) -> bool {
+        let host = self.0.split_once("://").map(|(_, host)| host);
+        let from = header_text(request, &ORIGIN);
+        header_text(request, &HOST) == host && from.is_none_or(|from| from == self.0)
+    }
+
+    /// Returns the response to a request that [`Self::admits`] refuses.
+    #[must_use]
+    pub fn refusal(self) -> Response {
+        let text = format!(
+            "This site answers only at {}, and only to its own pages.\n",
+            self.0
+        );
+        with_status(StatusCode::FORBIDDEN, respond(TEXT, text))
+    }
+}
+
+/// Returns the value of a header. A value that is not ASCII is returned as an empty text.
+#[must_use]
+pub fn header_text<'r>(request: &'r Request, name: &HeaderName) -> Option<&'r str> {
+    let value = request.headers().get(name)?;
+    Some(value.to_str().unwrap_or_default())
+}
+
+/// Returns a response with the status 200.
+#[must_use]
+pub fn respond(media_type: &str, body: impl Into<Bytes>) -> Response {
+    with_header(CONTENT_TYPE, media_type, Response::new(body.into()))
+}
+
+/// Changes the status of a response.
+#[must_use]
+pub fn with_status(status: StatusCode, mut response: Response) -> Response {
+    *response.status_mut() = status;
+    response
+}
+
+/// Adds a header to a response.
+///
+/// # Panics
+///
+/// If `value` contains a control character.
+#[must_use]
+pub fn with_header(name: HeaderName, value: &str, mut response: Response) -> Response {
+    let value = value.parse().expect("the caller passes printable text");
+    response.headers_mut().append(name, value);
+    response
+}
+
+/// Returns the response for a path that does not exist.
+#[must_use]
+pub fn not_found() -> Response {
+    with_status(
+        StatusCode::NOT_FOUND,
+        respond(TEXT, "There is no such page.\n"),
+    )
+}
+
+/// Returns `/style.css`, or a file of the package `keyproof-prover` below `/prover/`. Returns [`not_found`] for other paths.
+#[must_use]
+pub fn shared_file(path: &str) -> Response {
+    match (path, path.strip_prefix("/prover")) {
+        ("/style.css", _) => respond(CSS, STYLE),
+        (_, Some("/prover.wasm")) => respond("application/wasm", PROVER_WASM),
+        (_, Some("/instance.js")) => respond(JAVASCRIPT, INSTANCE_JS),
+        (_, name) => match MODULES.iter().find(|module| Some(module.0) == name) {
+            Some((_, source)) => respond(JAVASCRIPT, *source),
+            None => not_found(),
+        },
+    }
+}
+
+/// Returns `text` as HTML, for the content of an element or a quoted attribute.
+#[must_use]
+pub fn escape(text: &str) -> String {
+    let text = text.replace('&', "&amp;").replace('<', "&lt;");
+    text.replace('"', "&quot;").replace('\'', "&#39;")
+}
+
+/// Returns a row of a table that is a bar chart. `percent` is the length of the bar, and `value` is HTML.
+#[must_use]
+pub fn bar_row(name: &str, percent: f64, value: &str) -> String {
+    let name = escape(name);
+    format!(
+        r#"<tr><th scope="row">{name}</th><td class="bar"><div style="width: {percent:.1}%"></div></td><td class="count">{value}</td></tr>"#
+    )
+}
+
+/// Replaces each `{{name}}` in a template by its value. Does not search the values, so they cannot contain placeholders themselves.
+///
+/// # Panics
+///
+/// If the template has a placeholder without a value.
+#[must_use]
+pub fn fill(template: &str, values: &[(&str, &str)]) -> String {
+    let mut parts = template.split("{{");
+    let mut text = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let (name, rest) = part.split_once("}}").expect("a placeholder is closed");
+        let value = values.iter().find(|value| value.0 == name);
+        text += value.expect("each placeholder has a value").1;
+        text += rest;
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn requests_for_or_from_another_site_are_refused() {
+        let own = "http://a.localhost:8001";
+        for (host, from, is_admitted) in [
+            ("a.localhost:8001", None, true),
+            ("a.localhost:8001", Some(own), true),
+            ("rebound.example:8001", None, false),
+            ("a.localhost:8001", Some("http://a.localhost:9000"), false),
+            ("a.localhost:8001", Some("null"), false),
+        ] {
+            let headers = [(HOST, host)]
+                .into_iter()
+                .chain(from.map(|from| (ORIGIN, from)));
+            let request = headers.fold(hyper::Request::builder(), |request, (name, value)| {
+                request.header(name, value)
+            });
+            assert_eq!(
+                Origin(own).admits(&request.body(Bytes::new()).unwrap()),
+                is_admitted,
+                "{host} {from:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn value_cannot_contain_a_placeholder() {
+        assert_eq!(
+            fill("{{a}} {{b}}", &[("a", "{{b}}"), ("b", "2")]),
+            "{{b}} 2"
+        );
+    }
+}
