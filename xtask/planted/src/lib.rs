@@ -92,7 +92,7 @@ impl TestName {
     /// Returns the name of the test that runs the simulation in package `raft-sim`.
     pub fn simulation() -> Self {
         Self {
-            file: "tests/seeds.rs".to_owned(),
+            file: "tests/all/seeds.rs".to_owned(),
             function: "every_invariant_holds_for_all_seeds".to_owned(),
         }
     }

@@ -8,4 +8,5 @@ mod local;
 mod model;
 mod pessimistic;
 mod scenarios;
+mod simulation;
 mod support;

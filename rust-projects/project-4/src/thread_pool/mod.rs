@@ -9,7 +9,7 @@
 //! # What it guarantees
 //!
 //! Every accepted job runs once. A job that panics neither ends the process nor reduces the number of threads. Dropping a pool waits until all its
-//! jobs are done. `tests/thread_pools.rs` checks this for all three pools.
+//! jobs are done. `tests/all/thread_pools.rs` checks this for all three pools.
 //!
 //! # Limits
 //!

@@ -1,0 +1,8 @@
+//! The tests of `kvs-admin`.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod cli;
+mod cluster;
+mod copy;
+mod support;

@@ -1,0 +1,6 @@
+//! The tests of `history`.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod histories;
+mod properties;

@@ -1,0 +1,7 @@
+//! The tests of `lesson`.
+
+#![allow(clippy::unwrap_used, reason = "every function here is part of a test")]
+
+mod course;
+mod repository;
+mod solutions;
